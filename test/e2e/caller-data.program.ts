@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
+import { EventEmitter, once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createHoldfast, type AcquireWaitEvent, type Holdfast } from '../../src/index.js'
 
@@ -22,6 +23,8 @@ function using(object: { using: Use }): Use {
 
 const OBJECTS: Record<string, (holdfast: Holdfast, name: string) => Use> = {
   lock: (holdfast, name) => using(holdfast.lock(name)),
+  preemptible: (holdfast, name) => (options, work) =>
+    holdfast.lock(name).using({ ...options, preemptible: true }, work),
   fairLock: (holdfast, name) => using(holdfast.fairLock(name)),
   fencedLock: (holdfast, name) => using(holdfast.fencedLock(name)),
   spinLock: (holdfast, name) => using(holdfast.spinLock(name)),
@@ -36,6 +39,20 @@ const OBJECTS: Record<string, (holdfast: Holdfast, name: string) => Use> = {
   singleFlight: (holdfast, name) => (options, work) =>
     holdfast.singleFlight(name, { ...options, check: () => undefined }, work),
   once: (holdfast, name) => (_, work) => holdfast.once(name, { every: 60_000, unavailableAfter: 200 }, work),
+  watch:
+    (holdfast, name) =>
+    async ({ signal }, work) => {
+      const changed = new EventEmitter()
+      await using watch = holdfast.watch(`${name} key`, {
+        signal,
+        under: holdfast.lock(name),
+        onChange: (change) => void changed.emit('change', change),
+      })
+      await watch.ready
+      const change = once(changed, 'change')
+      await other.countDownLatch(`${name} key`).trySetCount(1)
+      return work((await change)[0] as object)
+    },
   latch: (holdfast, name) => (options, work) =>
     holdfast
       .countDownLatch(name)
@@ -53,6 +70,7 @@ class Scene {
   readonly use: Use
   readonly #name: string
   readonly #type: string
+  #hasHadTurn = false
 
   constructor(type: string, outcome: string) {
     this.#type = type
@@ -75,6 +93,7 @@ class Scene {
     void abortsAfter?.then(() => data.abort(new Error('aborted', { cause: data })))
     const route = () =>
       this.use({ waitTime, signal: data.signal }, (lease: { signal?: AbortSignal }) => {
+        this.#hasHadTurn = true
         lease.signal?.addEventListener('abort', refer)
         if (throws) throw new Error('thrown', { cause: data })
         return data
@@ -103,7 +122,9 @@ class Scene {
       }),
     )
     await sleep(100)
-    for (let i = 0; i < 2; i++) void this.use(PATIENT, () => new Promise(() => undefined))
+    // Not every object is fair, and a caller that overtakes must not block the watched one.
+    const hold = () => (this.#hasHadTurn ? new Promise(() => undefined) : undefined)
+    for (let i = 0; i < 2; i++) void this.use(PATIENT, hold)
   }
 }
 
@@ -127,11 +148,14 @@ const OUTCOMES: Record<string, (scene: Scene) => Promise<void>> = {
     assert.equal(await scene.call({}), 'done')
   },
 }
-/** A job never waits for another run. */
-const JOB_OUTCOMES = ['released', 'thrown', 'unavailable']
+/** A job never waits for another run, and a watch never gives up. */
+const POSSIBLE_OUTCOMES: Record<string, readonly string[]> = {
+  once: ['released', 'thrown', 'unavailable'],
+  watch: ['released'],
+}
 
 for (const [outcome, play] of Object.entries(OUTCOMES)) {
-  const types = Object.keys(OBJECTS).filter((type) => type !== 'once' || JOB_OUTCOMES.includes(outcome))
+  const types = Object.keys(OBJECTS).filter((type) => POSSIBLE_OUTCOMES[type]?.includes(outcome) ?? true)
   await Promise.all(types.map((type) => play(new Scene(type, outcome))))
 }
 

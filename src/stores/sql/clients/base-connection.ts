@@ -49,8 +49,9 @@ export class BaseConnection implements SqlConnection {
   #isCancelling = false
   /**
    * The result of the last statement sent. Results arrive in order, so all statements have finished when it settles.
+   * It is cleared then, because before Node 24 a promise keeps its caller's async context.
    */
-  #lastResult: Promise<unknown> = Promise.resolve()
+  #lastResult: Promise<unknown> | undefined
 
   constructor(rawConnection: RawConnection) {
     this.#rawConnection = rawConnection
@@ -65,6 +66,7 @@ export class BaseConnection implements SqlConnection {
         .send(text, values)
         .finally(() => {
           this.#statementRejectCallbacks.delete(reject)
+          if (this.#lastResult === result) this.#lastResult = undefined
           if (this.#statementRejectCallbacks.size === 0) this.#rawConnection.keepAlive(false)
         })
         .then(resolve, reject)
@@ -90,7 +92,7 @@ export class BaseConnection implements SqlConnection {
   }
 
   async end(): Promise<void> {
-    await this.#lastResult.catch(() => undefined)
+    await this.#lastResult?.catch(() => undefined)
     // Keep the event loop alive until the connection has closed.
     if (!this.#closed)
       await withTimeout(CLOSE_TIMEOUT_MS, this.#rawConnection.quit(), true).catch(() => undefined)
