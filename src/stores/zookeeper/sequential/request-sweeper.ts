@@ -1,4 +1,5 @@
 import { pause, type Clock } from '../../../util/clock.js'
+import { inRootContext } from '../../../util/root-context.js'
 import { EngineError } from '../../../engine/engine.js'
 import { RELEASE_REQUEST_PREFIX, RELEASE_REQUEST_TTL_MS } from '../../../engine/operations/latch.js'
 import type { SessionManager } from './session-manager.js'
@@ -42,10 +43,13 @@ export class RequestSweeper {
 
   /** Sweeps whenever a sweep is due, until the engine is closed. */
   start(): void {
-    this.#firstBatch ??= new Promise((resolve) => {
-      this.#onIdle = resolve
-      void this.#run()
-    })
+    this.#firstBatch ??= inRootContext(
+      () =>
+        new Promise((resolve) => {
+          this.#onIdle = resolve
+          void this.#run()
+        }),
+    )
   }
 
   /** Waits briefly for the first batch. Returns undefined if no sweep has started. */
