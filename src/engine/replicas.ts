@@ -21,6 +21,13 @@ export function listedReplicas(info: InfoFields): ListedReplicas {
   return { online: online.length, syncing: [...new Set(syncing)] }
 }
 
+/** Whether INFO neither lists a replica nor says that there is none, as behind Envoy. */
+export function hidesReplicas(info: InfoFields): boolean {
+  if (info.get('connected_slaves') === '0') return false
+  const { online, syncing } = listedReplicas(info)
+  return online + syncing.length === 0
+}
+
 /** Returns the addresses of the online replicas, which a failover may promote. */
 export function replicaAddresses(info: InfoFields): readonly string[] {
   const lines = [...info].filter(([name, line]) => /^slave\d+$/.test(name) && line.includes('state=online'))

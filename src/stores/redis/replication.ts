@@ -1,5 +1,6 @@
 import type { Clock } from '../../util/clock.js'
-import { listedReplicas } from '../../engine/replicas.js'
+import { warn } from '../../diagnostics.js'
+import { hidesReplicas, listedReplicas } from '../../engine/replicas.js'
 import { AdapterError, type ClientAdapter, type AckRequirement } from './clients/adapter.js'
 import { parseInfoFields } from './clients/replies.js'
 import { withReplyTimeout } from './errors.js'
@@ -46,6 +47,7 @@ export class ReplicaTracker {
    * detect the demotion otherwise.
    */
   #mayBeReplica = false
+  #hasWarned = false
 
   /** `commandTimeoutMs` is how long to wait for a reply, in addition to the WAIT timeout. */
   constructor(
@@ -149,6 +151,7 @@ export class ReplicaTracker {
   }
 
   async #readReplicaCount(key: string, primary: string): Promise<void> {
+    const needsReplicaCount = this.config.explicit && typeof this.config.acks !== 'number'
     let replicas = 0
     let ttlMs = REPLICA_COUNT_TTL_MS
     try {
@@ -164,15 +167,25 @@ export class ReplicaTracker {
         throw new AdapterError(SERVER_IS_REPLICA_MESSAGE, { kind: 'unavailable', outcome: 'not-applied' })
       }
       replicas = listedReplicas(info).online
+      if (needsReplicaCount && hidesReplicas(info)) this.#warnOfHiddenReplicas()
     } catch (error) {
       // Managed services may forbid INFO. In that case, assume that there are no replicas. Throw instead if
       // the user chose an `acks` value that depends on the number of replicas, such as 'majority'.
-      const needsReplicaCount = this.config.explicit && typeof this.config.acks !== 'number'
       if (!(error instanceof AdapterError) || error.kind !== 'refused' || needsReplicaCount) throw error
       ttlMs = INFO_REFUSAL_TTL_MS
     }
     this.#mayBeReplica = false
     this.#replicaCounts.set(primary, { replicas, freshUntilMs: this.#clock.now() + ttlMs })
+  }
+
+  /** This is no error, because programs with this setting have always been granted their locks. */
+  #warnOfHiddenReplicas(): void {
+    if (this.#hasWarned) return
+    this.#hasWarned = true
+    warn(
+      'HOLDFAST_REPLICAS_HIDDEN',
+      `replication.acks is '${String(this.config.acks)}', but the server or proxy does not list its replicas in INFO. Grants wait for none, so a failover can lose locks. If it has replicas and accepts WAIT, set acks to a number.`,
+    )
   }
 
   #toRequirement(acks: number): AckRequirement | undefined {
