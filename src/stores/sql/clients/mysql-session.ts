@@ -14,7 +14,8 @@ const SESSION_VARIABLES = [
   // Pin `sql_mode`: other modes change the grammar (ORACLE), literals (EMPTY_STRING_IS_NULL) or the storage engine.
   "sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', unique_checks = 1",
   // Without these settings, the server may truncate a result, or reject a statement because of its query plan.
-  'sql_select_limit = 18446744073709551615, sql_safe_updates = 0, sql_big_selects = 1',
+  // Vitess reads the limit as a signed number, so it refuses MySQL's own maximum.
+  'sql_select_limit = 2147483647, sql_safe_updates = 0, sql_big_selects = 1',
   // Keep lock waits short: a server thread that waits for a row, table or backup lock does not notice that its client
   // has disconnected.
   'innodb_lock_wait_timeout = 1, lock_wait_timeout = 1',
