@@ -82,9 +82,10 @@ function clusterNodeFinding(server: MemberServer): Finding {
 
 function unidentifiedMemberFinding({ member, address }: MemberServer): Finding {
   return findingFactory(`member ${String(member)} (${address})`)('note', 'member-unknown', {
-    what: 'This member did not report its identity (run_id in INFO).',
+    what: 'This member did not report its identity.',
     consequence: 'the doctor cannot verify that it is independent of the other members.',
-    remedy: 'grant the user +info, or check that this server is neither another member nor a replica of one.',
+    remedy:
+      'check that this server is neither another member nor a replica of one. On Redis, the doctor needs +info for that.',
   })
 }
 
@@ -155,11 +156,12 @@ export function toMemberFacts(facts: StoreFacts | undefined): MemberFacts | unde
     // Only the host part of an address is compared, and all files are on this machine.
     return { cluster: false, primaries: [{ address: 'localhost:sqlite', info: { value: info } }] }
   }
-  // A database that is down or reports no identity cannot be compared with the other members.
-  if ('down' in database || 'why' in database.identity) return { cluster: false, primaries: [] }
+  if ('down' in database) return { cluster: false, primaries: [database] }
+  const address = hostAndPortOf(database.address)
+  if ('why' in database.identity) return { cluster: false, primaries: [{ address, info: database.identity }] }
   const { server, data } = database.identity.value
   const info = new Map([['run_id', server], ['master_replid', data], ...replicationFieldsOf(database)])
-  return { cluster: false, primaries: [{ address: hostAndPortOf(database.address), info: { value: info } }] }
+  return { cluster: false, primaries: [{ address, info: { value: info } }] }
 }
 
 function replicationFieldsOf({ replicaOf }: DatabaseFacts): readonly (readonly [string, string])[] {

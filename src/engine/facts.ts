@@ -242,7 +242,7 @@ export interface TableFacts {
 /** The number of replicas that are connected to a database server. */
 export interface ReplicaCounts {
   readonly count: number
-  /** How many of the replicas confirm commits synchronously; undefined if the user may not read their state. */
+  /** How many of the replicas confirm commits synchronously; undefined if the server does not say. */
   readonly synchronous: number | undefined
 }
 
@@ -295,8 +295,8 @@ export interface SqliteFacts {
   readonly sharedFileSystem: string | undefined
   /** The size of the write-ahead log. */
   readonly logBytes: number
-  /** Whether the file is mounted without its folder. */
-  readonly isMountedAlone: boolean
+  /** Whether the file is mounted without its folder; undefined if the system does not say. */
+  readonly isMountedAlone: boolean | undefined
   /** Set if other processes could not tell that this one has ended. */
   readonly lacksReleaseOnExit?: boolean
   /** The number of hard links to the file. */
@@ -355,11 +355,6 @@ export interface EnsembleServer {
   readonly address: string
   /** `rejecting` means that the server closes connections without a reply. */
   readonly state: 'serving' | 'no-quorum' | 'read-only' | 'rejecting'
-  /**
-   * Whether the server refuses to report its settings, because its whitelist of four-letter commands excludes
-   * `conf`.
-   */
-  readonly hidesSettings: boolean
   /** The server's version; undefined if it does not report one. */
   readonly version: string | undefined
   /** The server's `tickTime`; undefined if it does not report it. */

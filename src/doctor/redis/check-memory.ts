@@ -6,12 +6,15 @@ const NEARLY_FULL_RATIO = 0.9
 
 /** Checks whether the server can evict locks or is about to run out of memory. */
 export function checkMemory(info: InfoFields, finding: FindingFactory): readonly Finding[] {
-  const policy = info.get('maxmemory_policy') ?? 'noeviction'
-  const maxMemoryBytes = Number(info.get('maxmemory') ?? 0)
-  if (policy !== 'noeviction')
+  const policy = info.get('maxmemory_policy')
+  const mayEvict = policy !== undefined && policy !== 'noeviction'
+  // Redis Cloud and Azure Managed Redis have a limit, but omit it.
+  if (!info.has('maxmemory')) return mayEvict ? [evictionFinding(finding, policy, 'not reported')] : []
+  const maxMemoryBytes = Number(info.get('maxmemory'))
+  if (mayEvict)
     return [
       maxMemoryBytes > 0
-        ? evictionFinding(finding, policy, maxMemoryBytes)
+        ? evictionFinding(finding, policy, formatMegabytes(maxMemoryBytes))
         : inactiveEvictionPolicyFinding(finding, policy),
     ]
   const usedBytes = Number(info.get('used_memory') ?? 0)
@@ -20,9 +23,9 @@ export function checkMemory(info: InfoFields, finding: FindingFactory): readonly
     : []
 }
 
-function evictionFinding(finding: FindingFactory, policy: string, maxMemoryBytes: number): Finding {
+function evictionFinding(finding: FindingFactory, policy: string, limit: string): Finding {
   return finding('error', 'eviction', {
-    what: `maxmemory is ${formatMegabytes(maxMemoryBytes)} and maxmemory-policy is ${policy}.`,
+    what: `maxmemory is ${limit} and maxmemory-policy is ${policy}.`,
     consequence:
       'when memory is full the server evicts keys, including locks, so a second process can acquire a lock that is still held. All lock keys have a TTL, so the volatile policies evict them first.',
     remedy: NO_EVICTION_REMEDY,
@@ -39,8 +42,9 @@ function inactiveEvictionPolicyFinding(finding: FindingFactory, policy: string):
 
 function memoryFullFinding(finding: FindingFactory, usedBytes: number, maxMemoryBytes: number): Finding {
   return finding('warning', 'memory-full', {
-    what: `${formatMegabytes(usedBytes)} of maxmemory (${formatMegabytes(maxMemoryBytes)}) are in use, and eviction is disabled.`,
-    consequence: 'once memory is full, no lock can be acquired (OOM); releases and renewals still work.',
+    what: `${formatMegabytes(usedBytes)} of maxmemory (${formatMegabytes(maxMemoryBytes)}) are in use.`,
+    consequence:
+      'once memory is full and nothing is evicted, no lock can be acquired (OOM); releases and renewals still work.',
     remedy: 'raise maxmemory, or remove data.',
   })
 }

@@ -9,6 +9,7 @@ import type { ResolvedReplication } from '../../options/replication-options.js'
 import { findingFactory, serverLabel, formatMs, type FindingFactory, type Finding } from '../finding.js'
 import { MOVE_ADVICE } from '../remedies.js'
 import { checkMemory } from './check-memory.js'
+import { checkOmissions } from './check-omissions.js'
 import { checkKeyspaceEvents, checkShardedPubSub } from './check-pubsub.js'
 import { checkPersistence } from './check-persistence.js'
 import { checkReplicaPriorities, checkReplicaClocks, checkReplicaSettings } from './check-replicas.js'
@@ -61,6 +62,7 @@ export function checkPrimary(
     ...checkClock(primary, options.clockToleranceMs, finding),
     ...(options.objects.includes('watch') ? checkKeyspaceEvents(primary, finding) : []),
     ...checkFailedProbes(primary, finding),
+    ...checkOmissions(primary, facts.cluster, finding),
   ]
 }
 

@@ -1,6 +1,6 @@
 /** Checks whether granted locks survive a Redis failover. */
 import type { ProbeResult, InfoFields } from '../../engine/facts.js'
-import { listedReplicas, type ListedReplicas } from '../../engine/replicas.js'
+import { hidesReplicas, listedReplicas, type ListedReplicas } from '../../engine/replicas.js'
 import type { ResolvedReplication } from '../../options/replication-options.js'
 import type { FindingFactory, Finding } from '../finding.js'
 import { configRemedy } from '../remedies.js'
@@ -16,11 +16,17 @@ export interface ReplicationFacts {
 /** Checks the connected replicas against the `replication` option. */
 export function checkReplication(facts: ReplicationFacts, finding: FindingFactory): readonly Finding[] {
   const { info, replication } = facts
-  if (!info.has('role')) return []
+  if (!info.has('role')) return info.size > 0 && hidesReplicas(info) ? [hiddenReplicasFinding(finding)] : []
   if (info.get('role') !== 'master') return [notPrimaryFinding(finding, info)]
   const replicaList = listedReplicas(info)
   const replicaCount = replicaList.online + replicaList.syncing.length
   const fixedAckCount = typeof replication.acks === 'number' ? replication.acks : 0
+  if (hidesReplicas(info))
+    return [
+      ...checkMinReplicas(facts, replicaCount, finding),
+      ...(fixedAckCount > 0 ? checkWaitPermission(facts, finding) : []),
+      hiddenReplicasFinding(finding),
+    ]
   if (replicaCount === 0 && fixedAckCount === 0)
     return [...checkMinReplicas(facts, replicaCount, finding), noReplicaFinding(finding)]
   return [
@@ -41,6 +47,14 @@ function notPrimaryFinding(finding: FindingFactory, info: InfoFields): Finding {
   })
 }
 
+function hiddenReplicasFinding(finding: FindingFactory): Finding {
+  return finding('note', 'not-told', {
+    what: 'INFO does not list the replicas.',
+    consequence: 'unless replication.acks is a number, grants wait for none, so a failover can lose locks.',
+    remedy: 'if the server has replicas and accepts WAIT, set acks to a number.',
+  })
+}
+
 function noReplicaFinding(finding: FindingFactory): Finding {
   return finding('note', 'no-replica', {
     what: 'The server has no replica.',
@@ -58,11 +72,11 @@ function checkMinReplicas(
   // INFO has this field only when min-replicas-to-write is in effect.
   const inSyncCount = info.get('min_slaves_good_slaves')
   if (inSyncCount === undefined) return replicaCount === 0 ? [] : [minReplicasOffFinding(finding)]
-  const requiredCount = minReplicas !== undefined && 'value' in minReplicas ? Number(minReplicas.value) : 1
-  if (Number(inSyncCount) >= requiredCount) return []
+  const requiredCount = minReplicas !== undefined && 'value' in minReplicas ? minReplicas.value : undefined
+  if (Number(inSyncCount) >= Number(requiredCount ?? 1)) return []
   return [
     finding('error', 'min-replicas-unmet', {
-      what: `min-replicas-to-write is ${String(requiredCount)}, and ${inSyncCount} replicas are in sync.`,
+      what: `min-replicas-to-write is ${requiredCount ?? 'at least 1'}, and ${inSyncCount} replicas are in sync.`,
       consequence: 'every write is refused (NOREPLICAS): locks cannot be acquired, renewed or released.',
       remedy:
         'bring the replicas back. Lower min-replicas-to-write only if none of them has been promoted, or two primaries grant the same locks.',

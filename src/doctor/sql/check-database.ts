@@ -53,9 +53,11 @@ function unreachableFinding({ address, down: reason }: UnavailableServer, findin
 function checkFailedProbes(facts: DatabaseFacts, finding: FindingFactory): readonly Finding[] {
   const { settings, replicaOf, replicas, oldestTransactionMs, table, clock } = facts
   const storage = 'value' in table ? table.value.storage : table
-  const isSyncStateHidden = 'value' in replicas && replicas.value.synchronous === undefined
+  const isSyncStateHidden =
+    facts.dialect === 'postgres' && 'value' in replicas && replicas.value.synchronous === undefined
   const probes: readonly (readonly [string, ProbeResult<unknown> | undefined])[] = [
     ['its settings', settings],
+    ['some settings', findOmittedSettings(facts)],
     ['whether it is a replica', replicaOf],
     ['its replicas', replicas],
     ['whether its replicas are synchronous', isSyncStateHidden ? SYNC_STATE_HIDDEN : undefined],
@@ -75,6 +77,30 @@ function checkFailedProbes(facts: DatabaseFacts, finding: FindingFactory): reado
       remedy: `run the doctor once as a separate user who may see other applications' queries (${MONITORING_GRANTS[facts.dialect]}), or check on the server or with your provider.`,
     }),
   ]
+}
+
+/** The settings that the checks read, and that an ordinary server always has. */
+const EXPECTED_SETTINGS: Readonly<Record<DatabaseFacts['dialect'], readonly string[]>> = {
+  postgres: ['fsync', 'synchronous_standby_names', 'default_transaction_read_only'],
+  mysql: ['read_only', 'innodb_flush_log_at_trx_commit', 'log_bin'],
+}
+/** The further settings that the checks read if a feature of MySQL or MariaDB is ON. */
+const SETTINGS_BY_FEATURE: Readonly<Record<string, readonly string[]>> = {
+  log_bin: ['sync_binlog'],
+  wsrep_on: ['wsrep_cluster_size'],
+  rpl_semi_sync_source_status: ['rpl_semi_sync_source_clients', 'rpl_semi_sync_source_timeout'],
+  rpl_semi_sync_master_status: ['rpl_semi_sync_master_clients', 'rpl_semi_sync_master_timeout'],
+}
+
+function findOmittedSettings({ dialect, settings }: DatabaseFacts): ProbeResult<never> | undefined {
+  if ('why' in settings) return undefined
+  const featureSettings = Object.entries(SETTINGS_BY_FEATURE).flatMap(([feature, names]) =>
+    settings.value.get(feature) === 'ON' ? names : [],
+  )
+  const omitted = [...EXPECTED_SETTINGS[dialect], ...featureSettings].filter(
+    (name) => !settings.value.has(name),
+  )
+  return omitted.length === 0 ? undefined : { why: omitted.join(', ') }
 }
 
 const SYNC_STATE_HIDDEN = { why: 'only members of pg_read_all_stats can see their state' }

@@ -41,6 +41,8 @@ function checkReadOnly(settings: InfoFields, finding: FindingFactory): readonly 
 /** Checks `fsync`. `synchronous_commit` is ignored, because Holdfast enables it for its own statements. */
 function checkDurability(settings: InfoFields, finding: FindingFactory): readonly Finding[] {
   if (settings.get('fsync') !== 'off') return []
+  // On Neon, every commit waits for the storage servers behind this name, and the local disk is only a cache.
+  if (settings.get('synchronous_standby_names') === 'walproposer') return []
   return [
     finding('warning', 'commit-not-durable', {
       what: 'fsync is off.',
@@ -56,7 +58,8 @@ function checkStandbys(
   { count, synchronous }: ReplicaCounts,
   finding: FindingFactory,
 ): readonly Finding[] {
-  const standbyNames = settings.get('synchronous_standby_names') ?? ''
+  const standbyNames = settings.get('synchronous_standby_names')
+  if (standbyNames === undefined) return []
   if (standbyNames === '') {
     if (count === 0) return [noReplicaFinding(finding)]
     const problem = 'synchronous_standby_names is empty'

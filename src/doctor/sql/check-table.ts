@@ -1,6 +1,7 @@
 /** Checks the lock table's location, privileges and storage. */
 import type { ApiAccess, DatabaseFacts, TableFacts, TableStorage } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
+import { MOVE_ADVICE } from '../remedies.js'
 
 const LARGE_TABLE_BYTES = 64 * 2 ** 20
 /** A generous estimate of the size of one lock row, including its queue of waiters. */
@@ -37,17 +38,20 @@ export function checkTable(
 }
 
 function tableSummaryFinding(
-  { product, database, user }: DatabaseFacts,
+  { dialect, product, database, user }: DatabaseFacts,
   { name, state, storage }: TableFacts,
   finding: FindingFactory,
 ): Finding {
   const sizeText = storage !== undefined && 'value' in storage ? ` of ${formatSize(storage.value.bytes)}` : ''
   const creationNote = state === 'creatable' ? ', which the first lock will create' : ''
   const databaseText = database === '' ? 'no database' : `database ${database}`
+  // On MySQL, the table's name includes its database, so the connection's own database makes no difference.
+  const place = dialect === 'mysql' ? 'server and table' : 'database and table'
   return finding('note', 'database-table', {
     what: `${product}, ${databaseText}, user ${user}: the locks are in the table ${name}${sizeText}${creationNote}.`,
-    consequence: 'programs that use another table, schema or database do not share these locks.',
-    remedy: 'check that all programs that share locks report the same database and table.',
+    consequence:
+      'all programs that use this table with the same keyPrefix share these locks, and no others do.',
+    remedy: `check that all programs that share locks report the same ${place}, and that other applications and environments do not.`,
   })
 }
 
@@ -80,7 +84,7 @@ function skippedHooksFinding({ name, skippedHooks }: TableFacts, finding: Findin
   return finding('warning', 'client-hooks', {
     what: `The pool has hooks that Holdfast's own connections do not run (${skippedHooks.join(', ')}), and the table option does not name a schema.`,
     consequence: `the locks are in ${name}, even if a hook selects another schema or database.`,
-    remedy: `set table: '${name}', or name another table with its schema.`,
+    remedy: `set table: '${name}', or name another table with its schema. ${MOVE_ADVICE}`,
   })
 }
 

@@ -30,9 +30,7 @@ export function checkEnsemble(ensemble: Ensemble): readonly Finding[] {
     ...serverFindings,
     ...checkEnsembleSize(servers.length, session.value, finding),
     ...checkSessionTimeout(session.value, tickMs, finding),
-    ...(tickMs === undefined && servingServers.some(({ hidesSettings }) => hidesSettings)
-      ? [confNotAllowedFinding(finding)]
-      : []),
+    ...(tickMs === undefined && servingServers.length > 0 ? [unknownTickFinding(finding)] : []),
     ...(trial === undefined ? [] : [trialFailureFinding(trial, finding)]),
     ...typoFindings,
     ...checkPath(path, session.value.path, finding),
@@ -89,9 +87,9 @@ function sessionRefusedFinding(reason: string, finding: FindingFactory): Finding
   })
 }
 
-function confNotAllowedFinding(finding: FindingFactory): Finding {
+function unknownTickFinding(finding: FindingFactory): Finding {
   return finding('note', 'not-told', {
-    what: 'The four-letter word conf is not in 4lw.commands.whitelist.',
+    what: 'No server reports its tickTime, usually because the four-letter word conf is not in 4lw.commands.whitelist.',
     consequence: 'the session timeout was not checked against tickTime. Locks do not need this command.',
     remedy: 'add conf to the whitelist, or check that the session timeout is at least two ticks.',
   })
@@ -118,7 +116,14 @@ function checkEnsembleSize(
   { members }: EnsembleSession,
   finding: FindingFactory,
 ): readonly Finding[] {
-  if ('why' in members) return []
+  if ('why' in members)
+    return [
+      finding('note', 'not-told', {
+        what: `/zookeeper/config could not be read: ${members.why.replace(/\.$/, '')}.`,
+        consequence: "the ensemble's size was not checked. Locks do not need this node.",
+        remedy: 'check that there are at least three servers, and that the address lists them all.',
+      }),
+    ]
   const votingServerCount = members.value
   if (votingServerCount === 1)
     return [

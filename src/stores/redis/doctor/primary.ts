@@ -116,6 +116,7 @@ async function findUnknownCommands(
   if ('why' in reply) return reply
   if (!Array.isArray(reply.value)) return { why: 'the reply to COMMAND INFO is not a list' }
   const commandEntries = reply.value as readonly RawReply[]
+  if (commandEntries.length < commands.length) return { why: 'the reply to COMMAND INFO is incomplete' }
   return { value: commands.filter((_, i) => isEmpty(commandEntries[i] ?? null)) }
 }
 

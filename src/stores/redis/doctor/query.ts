@@ -36,5 +36,7 @@ export async function readClock(query: ServerQuery, clock: Clock): Promise<Probe
   const [seconds, micros] = Array.isArray(reply.value) ? (reply.value as readonly RawReply[]) : []
   const serverMs = Number(seconds) * 1_000 + Number(micros) / 1_000
   if (Number.isNaN(serverMs)) return { why: 'the reply to TIME is not a timestamp' }
+  // Envoy answers from its own clock, and counts the microseconds from 1970.
+  if (Number(micros) >= 1_000_000) return { why: 'a proxy answered in its place' }
   return { value: { offsetMs: serverMs - (wallStartMs + roundTripMs / 2), uncertaintyMs: roundTripMs / 2 } }
 }

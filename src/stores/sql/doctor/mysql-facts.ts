@@ -52,6 +52,8 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
   identity: async (query) => {
     const rows = await query(`SHOW GLOBAL VARIABLES WHERE ${buildVariableNameFilter(IDENTITY_VARIABLES)}`)
     const variables = new Map(rows.map(([name = '', value = '']) => [name, value]))
+    if (!variables.has('server_uuid') && !variables.has('hostname'))
+      throw new Error('the server reports neither server_uuid nor hostname')
     const installationId = ['hostname', 'port', 'datadir'].map((name) => variables.get(name)).join(' ')
     return {
       server: variables.get('server_uuid') ?? installationId,
@@ -74,7 +76,8 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
       connectedReplicaCount ?? (await queryWithFallback(query, 'SHOW REPLICAS', 'SHOW SLAVE HOSTS')).length
     const semiSyncReplicaCount =
       settings.get('rpl_semi_sync_source_clients') ?? settings.get('rpl_semi_sync_master_clients')
-    return { count: Number(count), synchronous: Number(semiSyncReplicaCount ?? 0) }
+    const synchronous = semiSyncReplicaCount === undefined ? undefined : Number(semiSyncReplicaCount)
+    return { count: Number(count), synchronous }
   },
 
   storage: async (query, { schema, name }) => {
@@ -86,6 +89,7 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
       ),
     )
     if (bytes === undefined) throw new Error('the table is hidden from a user without privileges on it')
+    if (kind === '') throw new Error('the table has no engine in the catalog, so it may be a view')
     const requiredColumnRows = await query(REQUIRED_COLUMNS_SQL, [schema, name, schema, name])
     // Column names are case-insensitive.
     const requiredColumns = requiredColumnRows.flat().map((column) => column.toLowerCase())

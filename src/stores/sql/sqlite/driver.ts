@@ -161,7 +161,7 @@ class FileDriver implements SqliteDriver {
 
   /** SQLite keeps its log beside the name that it was given, so each name of a file has its own locks. */
   #warnOfSeparateLogs({ realPath }: LockFile): void {
-    if (isMountedAlone(realPath))
+    if (isMountedAlone(realPath) === true)
       this.#warnOnce(
         'the lock file is mounted without its folder. Processes inside and outside this container can hold the same lock and damage the file. Stop them all, then mount the folder instead',
       )

@@ -56,8 +56,11 @@ function fileSystemOf(path: string): number {
   return process.platform === 'linux' ? statfsSync(path).type >>> 0 : 0
 }
 
-/** Whether the file itself is a mount point, as after `docker run -v ./locks.db:/locks.db`. Linux only. */
-export function isMountedAlone(realPath: string): boolean {
+/**
+ * Whether the file itself is a mount point, as after `docker run -v ./locks.db:/locks.db`. Undefined without Linux's
+ * list of mounts.
+ */
+export function isMountedAlone(realPath: string): boolean | undefined {
   // The kernel writes these four characters in octal.
   const escaped = realPath.replaceAll(
     /[ \t\n\\]/g,
@@ -67,7 +70,7 @@ export function isMountedAlone(realPath: string): boolean {
     const mounts = readFileSync('/proc/self/mountinfo', 'utf8').split('\n')
     return mounts.some((mount) => mount.split(' ')[4] === escaped)
   } catch {
-    return false
+    return undefined
   }
 }
 

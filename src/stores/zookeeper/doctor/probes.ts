@@ -42,8 +42,7 @@ async function probeServer(address: string, probeOptions: ProbeOptions): Promise
     const status = await readStatus(probeOptions)
     const config = status.state === 'serving' ? await sendCommand('conf', probeOptions) : ''
     const tickMs = /^tickTime=(\d+)$/m.exec(config)?.[1]
-    const hidesSettings = config.includes('not in the whitelist')
-    return { address, ...status, tickMs: tickMs === undefined ? undefined : Number(tickMs), hidesSettings }
+    return { address, ...status, tickMs: tickMs === undefined ? undefined : Number(tickMs) }
   } catch (error) {
     return { address, down: messageOf(error) }
   }

@@ -12,13 +12,13 @@ import type {
   PrimaryFacts,
   UnavailableServer,
 } from '../../../../src/engine/facts.js'
-import { findingsFor, primary, type Overrides } from './facts.js'
+import { findingsFor, primary, REPLICA_INFO, type Overrides } from './facts.js'
 
 const any = { acks: 'any', timeoutMs: 1_000, explicit: false } as const
 const acks = (count: number): Overrides['checkOptions'] => ({
   replication: { acks: count, timeoutMs: 1_000, explicit: true },
 })
-const alone = { slave0: '', slave1: '', min_slaves_good_slaves: '0' }
+const alone = { connected_slaves: '0', slave0: '', slave1: '', min_slaves_good_slaves: '0' }
 const clock = (offsetMs: number, uncertaintyMs: number): Overrides['facts'] => ({
   clock: { value: { offsetMs, uncertaintyMs } },
   replicas: [],
@@ -29,6 +29,7 @@ const replicas = (offsetMs: number, priority = 100): Overrides['facts'] => ({
     address: `10.0.0.${String(i + 2)}:6379`,
     clock: { value: { offsetMs: offset, uncertaintyMs: 10 } },
     priority: { value: priority },
+    info: REPLICA_INFO,
   })),
 })
 const refused = { why: 'NOPERM' }
@@ -134,7 +135,7 @@ test('the doctor reports min-replicas-off only for a server that has replicas', 
   expect(findingsFor({ facts: { info: { value: info } } }).map(({ code }) => code)).toEqual([
     'min-replicas-off',
   ])
-  const none = new Map([...info, ['slave0', ''], ['slave1', '']] as const)
+  const none = new Map([...info, ['connected_slaves', '0'], ['slave0', ''], ['slave1', '']] as const)
   expect(findingsFor({ facts: { info: { value: none } } }).map(({ code }) => code)).toEqual(['no-replica'])
 })
 
@@ -142,6 +143,36 @@ function infoWithout(field: string): readonly (readonly [string, string])[] {
   const { info } = primary()
   return 'value' in info ? [...info.value].filter(([name]) => name !== field) : []
 }
+
+test.for([
+  ...['maxmemory', 'maxmemory_policy', 'used_memory', 'role', 'aof_enabled'],
+  ...['rdb_last_bgsave_status', 'aof_last_write_status', 'aof_last_bgrewrite_status'],
+])('the doctor only notes that INFO omits %s', (field) => {
+  expect(findingsFor({ facts: { info: { value: new Map(infoWithout(field)) } } })).toMatchObject([
+    { code: 'not-told', severity: 'note', what: `INFO does not report ${field}.` },
+  ])
+})
+
+test('the doctor notes what a cluster or a replica does not report', () => {
+  const silent = primary()
+    .replicas.slice(1)
+    .map((replica) => ({ ...replica, info: new Map<string, string>() }))
+  expect(findingsFor({ cluster: true, facts: { cluster: refused, replicas: silent } })).toMatchObject([
+    { severity: 'note', what: 'CLUSTER INFO does not report cluster_state, cluster_slots_ok.' },
+    {
+      severity: 'note',
+      what: 'The replica 10.0.0.3:6379 does not report maxmemory_policy, aof_enabled, slave_priority.',
+    },
+  ])
+})
+
+test('hidden replicas are not too few, but a number of `acks` still needs WAIT', () => {
+  const hidden = { info: { slave0: '', slave1: '' }, checkOptions: acks(1) }
+  const note = { code: 'not-told', severity: 'note' }
+  expect(findingsFor(hidden)).toMatchObject([note])
+  expect(findingsFor({ ...hidden, facts: { wait: refused } })).toMatchObject([{ code: 'acl-wait' }, note])
+  expect(findingsFor({ info: hidden.info, facts: { wait: refused } })).toMatchObject([note])
+})
 
 test('the doctor warns about a denied WAIT command only when Holdfast would send WAIT', () => {
   const facts = { wait: refused }

@@ -21,6 +21,10 @@ export const GOOD_INFO = {
   min_slaves_good_slaves: '2',
 }
 
+export const REPLICA_INFO = new Map(
+  Object.entries({ maxmemory_policy: 'noeviction', aof_enabled: '1', slave_priority: '100' }),
+)
+
 export const GOOD_SETTINGS = {
   save: '',
   appendfsync: 'always',
@@ -58,6 +62,7 @@ export function primary({ info = {}, settings = {}, facts = {} }: Overrides = {}
       address,
       clock: { value: { offsetMs: 2, uncertaintyMs: 1 } },
       priority: { value: 100 },
+      info: REPLICA_INFO,
     })),
     cluster: { value: new Map(Object.entries({ cluster_state: 'ok', cluster_slots_ok: '16384' })) },
     ...facts,

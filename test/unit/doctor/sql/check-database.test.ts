@@ -5,6 +5,7 @@ import { describe, expect, it, test } from 'vitest'
 import type { Finding, FindingCode, FindingSeverity } from 'holdfast'
 import { checkDatabase, type DatabaseCheckOptions } from '../../../../src/doctor/sql/check-database.js'
 import { toMemberFacts, checkMembers } from '../../../../src/doctor/check-members.js'
+import { MYSQL_FACT_QUERIES } from '../../../../src/stores/sql/doctor/mysql-facts.js'
 import type { DatabaseFacts, TableFacts, TableStorage } from '../../../../src/engine/facts.js'
 
 /** The facts in which a test differs from a healthy database. */
@@ -17,6 +18,7 @@ interface FactOverrides extends Partial<Omit<DatabaseFacts, 'settings' | 'table'
 /** The settings of PostgreSQL with a synchronous replica. */
 const POSTGRES = {
   pg_is_in_recovery: 'false',
+  default_transaction_read_only: 'off',
   fsync: 'on',
   synchronous_standby_names: '*',
 }
@@ -27,6 +29,8 @@ const MYSQL = {
   log_bin: 'ON',
   sync_binlog: '1',
   rpl_semi_sync_source_status: 'ON',
+  rpl_semi_sync_source_clients: '1',
+  rpl_semi_sync_source_timeout: '3600000',
 }
 
 function factsOf({ settings = {}, table = {}, storage = {}, ...others }: FactOverrides = {}): DatabaseFacts {
@@ -173,6 +177,8 @@ describe.each(PROBLEMS)('the database finding %s (%s)', (code, severity, overrid
 })
 
 test('the doctor does not warn about a database setting when the rest of the configuration makes it harmless', () => {
+  // Neon's commits wait for its storage servers.
+  expect(findingsFor({ settings: { fsync: 'off', synchronous_standby_names: 'walproposer' } })).toEqual([])
   // Without a binary log, sync_binlog has no effect.
   expect(findingsFor({ ...mysql, settings: { log_bin: 'OFF', sync_binlog: '0' } })).toEqual([])
   // The other Galera nodes keep the commits that one node loses in a crash.
@@ -208,10 +214,12 @@ test.for(['postgres', 'mysql'] as const)(
   },
 )
 
-test('the doctor does not compare the databases of red lock members that are down or report no identity', () => {
+test('the doctor notes that it cannot compare the databases of red lock members that are down or report no identity', () => {
   const anonymous = factsOf({ identity: { why: 'denied' } })
   const databases = [anonymous, anonymous, { address: 'db:1', down: 'refused' }]
-  expect(checkMembers(databases.map((database) => toMemberFacts({ database })))).toEqual([])
+  expect(checkMembers(databases.map((database) => toMemberFacts({ database })))).toMatchObject(
+    databases.map(() => ({ code: 'member-unknown', severity: 'note' })),
+  )
 })
 
 test('the doctor warns about a SQLite lock file that is mounted without its folder, and says to stop before any move', () => {
@@ -234,6 +242,9 @@ test('the doctor warns about a SQLite lock file that is mounted without its fold
       remedy: expect.stringMatching(/^mount the folder instead/) as unknown,
     },
   ])
+  expect(checkDatabase({ ...facts, isMountedAlone: undefined }, DEFAULT_OPTIONS)).toMatchObject([
+    { code: 'not-told', severity: 'note' },
+  ])
   const moves = checkDatabase({ ...facts, linkCount: 2, isInMemory: true }, DEFAULT_OPTIONS)
   expect(moves.filter(({ remedy }) => remedy.includes('stop all programs'))).toHaveLength(3)
 })
@@ -253,4 +264,29 @@ test.for([
   const [finding] = findingsFor(facts)
   expect(finding?.remedy).toContain('protect data in this database with lease.confirm()')
   expect(finding?.remedy).toContain('Fencing protects only data that does not fail over with the lock')
+})
+
+test.for([
+  ['postgres', 'fsync'],
+  ['postgres', 'synchronous_standby_names'],
+  ['mysql', 'innodb_flush_log_at_trx_commit'],
+  ['mysql', 'sync_binlog'],
+  ['mysql', 'rpl_semi_sync_source_timeout'],
+] as const)('the doctor only notes that %s omits %s', ([dialect, name]) => {
+  const value = new Map(Object.entries(dialect === 'postgres' ? POSTGRES : MYSQL))
+  value.delete(name)
+  expect(checkDatabase({ ...factsOf({ dialect }), settings: { value } }, DEFAULT_OPTIONS)).toMatchObject([
+    { code: 'database-table' },
+    { code: 'not-told', severity: 'note', what: expect.stringContaining(`(${name})`) as unknown },
+  ])
+})
+
+test("MySQL's empty replies give no identity, engine or count of synchronous replicas", async () => {
+  const noRows = () => Promise.resolve([])
+  await expect(MYSQL_FACT_QUERIES.identity(noRows)).rejects.toThrow('server_uuid')
+  expect((await MYSQL_FACT_QUERIES.replicas(noRows, new Map())).synchronous).toBeUndefined()
+  const nulls = () => Promise.resolve([['', '', '']])
+  await expect(MYSQL_FACT_QUERIES.storage(nulls, { table: 'a.b', schema: 'a', name: 'b' })).rejects.toThrow(
+    'no engine',
+  )
 })

@@ -6,7 +6,6 @@ import type { EnsembleServer, EnsembleSession } from '../../../../src/engine/fac
 const SERVERS = ['a:1', 'b:1', 'c:1'].map((address): EnsembleServer => ({
   address,
   state: 'serving',
-  hidesSettings: false,
   version: '3.9.3',
   tickMs: 2_000,
 }))
@@ -24,10 +23,12 @@ function findingsFor(overrides: Partial<EnsembleSession>, servers = SERVERS) {
   return checkEnsemble({ servers, session: { value: session }, path: '/locks', user: undefined })
 }
 
-test('the doctor only describes a healthy ensemble, even one that hides its version and size', () => {
-  const servers = SERVERS.map((server) => ({ ...server, version: undefined }))
+test('the doctor has only notes for an ensemble that hides its version, size and tick', () => {
+  const servers = SERVERS.map((server) => ({ ...server, version: undefined, tickMs: undefined }))
   expect(findingsFor({ members: { why: 'NoAuth' } }, servers)).toMatchObject([
     { code: 'ensemble-path', what: 'ZooKeeper, no login, session timeout 30 s: the locks are below /locks.' },
+    { code: 'not-told', severity: 'note', what: '/zookeeper/config could not be read: NoAuth.' },
+    { code: 'not-told', severity: 'note', what: expect.stringContaining('tickTime') as string },
   ])
 })
 
