@@ -3,9 +3,14 @@ import { assertString, checkBoolean, checkRange } from './option-checks.js'
 /** Options for PostgreSQL, MySQL, MariaDB and SQLite. */
 export interface DatabaseOptions {
   /**
-   * The name of the lock table, preferably in a schema of its own: `'locks.holdfast_locks'`. Programs that use
-   * different tables do not exclude each other. The name is case-sensitive. Use double quotes around a schema
-   * or table name that has characters other than letters, digits and `_`.
+   * The name of the lock table, preferably in a schema of its own: `'locks.holdfast_locks'` on PostgreSQL. On MySQL
+   * and MariaDB, a schema belongs to the whole server, so name it after the application and environment:
+   * `'shop_staging_locks.holdfast_locks'`.
+   *
+   * Programs that use different tables do not exclude each other, so stop them all before you change this option.
+   *
+   * The name is case-sensitive. Use double quotes around a schema or table name that has characters other than
+   * letters, digits and `_`.
    * @defaultValue `'holdfast_locks'`
    */
   readonly table?: string | undefined

@@ -107,7 +107,8 @@ interface LeaseAdditions {
    *
    * It is unsafe in a transaction of postgres.js 3, also through an ORM: after a dropped connection, a stale
    * holder's write commits by itself. Use postgres.js 4 or pg.
-   * @param query - Runs a statement on the transaction's connection.
+   * @param query - Runs a statement on the transaction's connection. With mysql2, use `query`, not `execute`, which
+   * leaves a prepared statement for each lock name until the server refuses them to every program.
    * @throws LeaseLostError if the lease is lost; NotHeldError if it was released
    * @throws UnavailableError if the database cannot be reached, and whatever `query` rejects with
    * @throws TypeError if the lock is not stored in that database, or no transaction is open

@@ -1,4 +1,5 @@
 /** Creates the lock table and its schema, and warns of what that may cause. */
+import { createHash } from 'node:crypto'
 import { warn } from '../../diagnostics.js'
 import { EngineError } from '../../engine/engine.js'
 import { formatTableName } from '../../options/database-options.js'
@@ -7,8 +8,9 @@ import type { DialectName } from './connections/driver.js'
 import { SqlConflict } from './connections/errors.js'
 import type { Query } from './dialects/dialect.js'
 import { findApiAccess, findPrismaTable, findPublications } from './dialects/surroundings.js'
-import type { TableLocation } from './table-locator.js'
+import { quoteIdentifier, type TableLocation } from './table-locator.js'
 
+const MAX_DATABASE_NAME_LENGTH = 64
 const MOVE_ADVICE =
   'Stop all programs that share these locks first: see "A schema of its own" in docs/databases.md in the holdfast package.'
 
@@ -61,12 +63,13 @@ async function warnOfSurroundings(
   const ask = <R>(query: Query<R>): Promise<R | undefined> =>
     connections.run(query).then(query.parse, () => undefined)
   const name = formatTableName(table)
-  const ownTable = `table: '${formatTableName({ ...table, schema: 'locks' })}'`
+  const schema = dialectName === 'postgres' ? 'locks' : lockDatabaseFor(table.schema)
+  const ownTable = `table: '${formatTableName({ ...table, schema })}'`
   if (await ask(findPrismaTable(dialectName, table.schema))) {
     const remedy =
       dialectName === 'postgres'
         ? `Give it a schema of its own: ${ownTable}`
-        : `Give it a database of its own: run CREATE DATABASE locks, and set ${ownTable}`
+        : `Give it a database of its own: run CREATE DATABASE ${quoteIdentifier(schema, '`')}, and set ${ownTable}`
     warn(
       'HOLDFAST_TABLE_BESIDE_PRISMA',
       `Holdfast created its lock table ${name} among Prisma's tables, so prisma migrate dev will report drift and offer to reset the database. ${remedy}. ${MOVE_ADVICE}`,
@@ -85,4 +88,14 @@ async function warnOfSurroundings(
       'HOLDFAST_TABLE_EXPOSED',
       `Holdfast created its lock table ${name}, and the database's default privileges open it to the roles of a web API (${apiAccess.roles}). Anybody who can call that API may be able to read or delete locks. Run: ${apiAccess.revokeStatement}`,
     )
+}
+
+/**
+ * Suggests a MySQL database for an application's locks. A database belongs to the whole server, so two applications
+ * must never get the same suggestion, even if their names differ only at the end.
+ */
+function lockDatabaseFor(database: string): string {
+  const name = `${database}_locks`
+  if (name.length <= MAX_DATABASE_NAME_LENGTH) return name
+  return `locks_${createHash('sha256').update(database).digest('hex').slice(0, 12)}`
 }

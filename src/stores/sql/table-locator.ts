@@ -175,7 +175,7 @@ export class TableLocator {
       this.#warnOnce(
         'HOLDFAST_POOL_HOOK',
         `Holdfast opens its own connections and does not run the pool's hooks (${skippedHooks.join(', ')}), so it uses the lock table ${tableName} even if a hook selects another schema or database. ` +
-          `To keep this table, set table: '${tableName}'; to use another one, name it with its schema.`,
+          `To keep this table, set table: '${tableName}'; to use another one, name it with its schema, but first stop all programs that share these locks.`,
       )
   }
 

@@ -46,7 +46,40 @@ export function mysqlTableSuite(url: () => string): void {
       await using holdfast = await Holdfast.connect(url(), { table })
       await holdfast.lock('job').using(() => undefined)
     }
-    expect(warnings).toEqual([expect.stringMatching(/shop\.beside.*CREATE DATABASE locks/)])
+    expect(warnings).toEqual([expect.stringMatching(/shop\.beside.*CREATE DATABASE `shop_locks`/)])
+  })
+
+  test('applications that follow that warning keep their locks apart, even with similar or long names', async () => {
+    const warnings = collectWarnings('HOLDFAST_TABLE_BESIDE_PRISMA')
+    const user = await createConnection(url())
+    onTestFinished(() => user.end())
+    for (const database of ['my-app', 'my_app', '1'.padStart(64, 'a'), '2'.padStart(64, 'a')]) {
+      await user.query('CREATE DATABASE ??', [database])
+      await user.query('CREATE TABLE ??._prisma_migrations (id INT)', [database])
+      await using before = await Holdfast.connect(url(), { table: `"${database}".holdfast_locks` })
+      await before.lock('job').using(() => undefined)
+      const [, statement = '', table] = /run (.*), and set table: '(.*?)'/.exec(warnings.at(-1) ?? '') ?? []
+      await user.query(statement)
+      await using after = await Holdfast.connect(url(), { table })
+      expect(await after.countDownLatch('first').trySetCount(1)).toBe(true)
+    }
+  })
+
+  test('an acquire that is blocked by the table lock of a dump names the remedy', async () => {
+    await using holdfast = await Holdfast.connect(url(), {
+      table: 'dumped',
+      commandTimeout: 30_000,
+      unavailableAfter: 0,
+    })
+    await holdfast.lock('warm').using(() => undefined)
+    const dump = await createConnection(url())
+    await dump.query('LOCK TABLES dumped READ LOCAL')
+    await expect(
+      holdfast
+        .lock('job')
+        .acquire()
+        .finally(() => dump.end()),
+    ).rejects.toThrow('mysqldump without --single-transaction')
   })
 
   test.each([
