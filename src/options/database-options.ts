@@ -1,3 +1,4 @@
+import { quoteValue } from '../util/errors.js'
 import { assertString, checkBoolean, checkRange } from './option-checks.js'
 
 /** Options for PostgreSQL, MySQL, MariaDB and SQLite. */
@@ -81,7 +82,7 @@ function parseTableName(table: unknown = 'holdfast_locks'): TableName {
   const [, schema, name] = TABLE_NAME_PATTERN.exec(table) ?? []
   if (name === undefined)
     throw new RangeError(
-      `table must be a name or schema.name, each made of letters, digits and _ or in double quotes, but is ${JSON.stringify(table)}`,
+      `table must be a name or schema.name, each made of letters, digits and _ or in double quotes, but is ${quoteValue(table)}`,
     )
   return schema === undefined ? { name: unquote(name) } : { schema: unquote(schema), name: unquote(name) }
 }
