@@ -1,5 +1,6 @@
 // Shuts down gracefully on SIGTERM or SIGINT: new calls are refused, waiting calls reject, the leader steps down, and
 // running work finishes, even if it needs another lock. The process then exits by itself.
+// This order suits a script. A server or worker closes Holdfast last: see "A service" in docs/shutdown.md.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { ClosedError, createHoldfast } from 'holdfast'

@@ -13,8 +13,8 @@ async function runScheduler(name: string): Promise<void> {
   try {
     await holdfast.leader('example:schedule').run(async ({ token, signal }) => {
       terms.push({ name, token })
-      // To end its term, the leader closes its Holdfast instance after 100 ms. A real service would do that
-      // on SIGTERM.
+      // To end its term, the leader closes its Holdfast instance after 100 ms. To step down on SIGTERM,
+      // see "A service" in docs/shutdown.md.
       setTimeout(() => void holdfast.close(), 100)
       while (!signal.aborted) await sleep(10)
     })

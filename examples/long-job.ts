@@ -10,6 +10,7 @@ const lock = holdfast.lock('example:migration:orders')
 let stepCount = 0
 
 async function migrate(lease: Lease): Promise<number> {
+  // A service watches its own stop signal instead of `closing`: see "A service" in docs/shutdown.md.
   const stopSignal = AbortSignal.any([lease.signal, holdfast.closing])
   while (stepCount < 100 && !stopSignal.aborted) {
     // Check the lease right before each step that must not run twice. The abort signal may report a lost lock

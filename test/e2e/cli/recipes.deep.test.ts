@@ -81,13 +81,25 @@ test('the alert recipe calls its script until the job has succeeded', async () =
 test('the migration recipe runs one migration at a time and then starts every container', async () => {
   writeProgram('entry', recipe("In a container's entrypoint", migrationsPage).replace(/^#!.*\n/, ''))
   writeProgram('npm', 'echo "begin $*" >>journal; sleep 0.2; echo "end $*" >>journal')
-  const containers = HOSTS.map(() => start(join(folder, 'entry')))
-  for (const { ended } of containers) expect(await ended).toMatchObject({ code: 0 })
+  writeFileSync(join(folder, 'server.js'), 'console.log(String(process.pid))')
+  const containers = HOSTS.map(() => start('sh', '-c', 'echo $$; exec entry'))
+  for (const { ended } of containers) {
+    const { code, out } = await ended
+    expect(code).toBe(0)
+    expect(out, 'the server has the pid that gets SIGTERM').toMatch(/^(\d+\n)\1$/)
+  }
   const migrations = journal()
     .split('\n')
     .filter((line) => line.includes('migrate'))
   expect(migrations).toEqual(HOSTS.flatMap(() => ['begin run migrate', 'end run migrate']))
-  expect(journal().match(/end start/g)).toHaveLength(3)
+})
+
+test('the migration recipe stops at once if it has no address', async () => {
+  writeProgram('entry', recipe("In a container's entrypoint", migrationsPage))
+  writeProgram('holdfast', 'exit 1') // the real command would connect to its default address
+  const { code, err } = await start('env', '-u', 'HOLDFAST_URL', 'entry').ended
+  expect(err).toContain('HOLDFAST_URL')
+  expect(code).not.toBe(0)
 })
 
 /** Returns a time zone in which it is now 03:20, and 03:00 there. */

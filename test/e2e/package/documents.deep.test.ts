@@ -46,9 +46,9 @@ function campaigns({ text }: Program): boolean {
   return text.includes('.leader(')
 }
 
-/** Whether the program declares functions for the reader to supply. recipes.deep.test.ts runs those. */
+/** Whether the program needs functions from the reader or from a recipe. The tests `recipes` and `service` run those. */
 function isRecipe({ text }: Program): boolean {
-  return /^declare function/m.test(text)
+  return /^declare function|await migrateUnderLock/m.test(text)
 }
 
 function opens({ text }: Pick<Program, 'text'>): boolean {

@@ -1,6 +1,6 @@
 /**
- * Runs the first code block of each recipe in several processes, kills a holder, and takes the lease from another.
- * Only the address is replaced. The tests run side by side, because each waits idly for its page's lease to expire.
+ * Runs each recipe in several processes, kills a holder, and takes the lease from another.
+ * The tests run side by side, because each waits idly for its page's lease to expire.
  */
 import { fork, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,10 +16,10 @@ import { startRedis, type RedisServer } from '../../support/server.js'
 import { TS_LOADER } from '../../support/ts-loader.js'
 import { compileErrors } from './compiler.js'
 import { root } from './consumer.js'
-import { codeBlocksOf } from './guides/application.js'
+import { blockOf, paste, replaceIn, SERVICE } from './pasted-code.js'
 
 const RECIPES = ['migrations', 'webhooks', 'oauth-tokens', 'tenant-limits', 'singleton-worker', 'partitions']
-const codeOf = (recipe: string): string => codeBlocksOf(`docs/${recipe}.md`)[0] ?? ''
+const codeOf = (recipe: string): string => blockOf(recipe, 'export ')
 const until = <T>(assertion: () => T | Promise<T>): Promise<T> =>
   vi.waitFor(assertion, { timeout: 90_000, interval: 200 })
 
@@ -115,6 +115,13 @@ function deploy(recipe: string, address = redis.url, source = codeOf(recipe)): (
   }
 }
 
+/** Returns the service of docs/shutdown.md with a recipe as its only part. */
+const serviceWith = (recipe: string, part: string): string =>
+  replaceIn(paste(codeOf(recipe), SERVICE), [
+    [/await migrateUnderLock.*/, ''],
+    [/parts = .*/, `parts = [${part}]`],
+  ])
+
 const begunBy = (...instances: Instance[]): string[] => instances.flatMap((each) => each.printed('begin'))
 
 /** Waits until exactly one of two processes has begun work, and returns that one first. */
@@ -153,7 +160,8 @@ test('two webhook events fulfil their order once if the lock is named after the 
 
 describe.concurrent('through a crash and a lost lease', () => {
   test('replicas migrate in turn, and none starts before the migration has finished', async () => {
-    const start = deploy('migrations', databaseUrl)
+    const script = paste(codeOf('migrations'), blockOf('migrations', 'connect('))
+    const start = deploy('migrations', databaseUrl, script)
     await using killed = await start()
     await killed.untilPrinted('begin')
     await using a = await start()
@@ -245,7 +253,7 @@ describe.concurrent('through a crash and a lost lease', () => {
   })
 
   test('one instance runs the worker, and exits if it cannot stop it', async () => {
-    const start = deploy('singleton-worker')
+    const start = deploy('singleton-worker', redis.url, serviceWith('singleton-worker', 'runSingleton'))
     await using killed = await start()
     await killed.untilPrinted('begin')
     await using a = await start()
@@ -267,7 +275,7 @@ describe.concurrent('through a crash and a lost lease', () => {
 
   test('each partition has one worker, and no worker has more than six', async () => {
     const all = Array.from({ length: 16 }, (_, i) => String(i)).sort()
-    const start = deploy('partitions')
+    const start = deploy('partitions', redis.url, serviceWith('partitions', 'runPartitions'))
     await using killed = await start()
     await killed.untilPrinted('begin', 6)
     await using a = await start()
@@ -282,7 +290,5 @@ describe.concurrent('through a crash and a lost lease', () => {
     await operator.lock(`lock:partition:${lost}`).forceRelease()
     await until(() => expect(a.printed('end')).toEqual([lost]))
     await until(() => expect(begunBy(a, b, c).sort()).toEqual([...all, lost].sort()))
-    expect(await Promise.all([a, b, c].map((each) => each.kill('SIGTERM')))).toEqual([0, 0, 0])
-    expect(await redis.send('KEYS', 'lock:partition:*')).toEqual([])
   })
 })

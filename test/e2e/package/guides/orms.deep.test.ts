@@ -15,7 +15,7 @@ type Dialect = 'postgres' | 'mysql'
 // TypeORM and Sequelize are not installed, and the page does not call them tested.
 const blocks = codeBlocksOf('docs/orms.md').filter((code) => !/from '(typeorm|sequelize)'/.test(code))
 const [deposit, prisma, drizzle, kysely, knex, mikro, fenced = '', ...others] = blocks
-const [startup = '', migrate = ''] = codeBlocksOf('docs/migrations.md')
+const [recipe = '', script = '', migrate = ''] = codeBlocksOf('docs/migrations.md')
 const IMPORTS = `
   import { accounts, db, knex, kysely, prisma } from './database.mjs'
   import { Account, computeInterest, holdfast } from './shared.mjs'`
@@ -29,7 +29,8 @@ const forEachOrm = (value: unknown) => ({
 })
 
 const startupWith = (calls: readonly string[]): string =>
-  startup
+  (recipe + script)
+    .replace(/^declare const .*/m, '')
     .replace(/^declare .*/m, `async function runMigrations() {${calls.join('\n')}\n}`)
     .replace(/'postgres:[^']*'/, "process.env.DATABASE_URL ?? ''")
 
