@@ -6,6 +6,7 @@ import { LOCK_TYPES } from '../lease/targets/lock-type-table.js'
 import type { Target } from '../lease/targets/target.js'
 import { isDetachedOwner } from '../lease/targets/ticket.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
+import { keepAliveDuring } from '../util/process-ref.js'
 
 /**
  * The holder of a lock, as reported by `lock.holder()` and `holdfast.locks()`.
@@ -42,7 +43,7 @@ export async function fetchHolder(runtime: LockRuntime, target: Target): Promise
   const [owner, holdCount] = firstHolder
   return toHolder(
     { owner, holdCount, ttlMs: snapshot.ttlMs },
-    await runtime.holderInfoCache.fetchRecord(owner),
+    await keepAliveDuring(runtime.holderInfoCache.fetchRecord(owner)),
   )
 }
 
