@@ -138,14 +138,14 @@ export function firstConnectionSuite(
       }
     })
 
-    test('keeps the process alive only while a call waits for it', async () => {
+    test('keeps the process alive only while a call waits for it, as connect() does', async () => {
       const [refusing, silent] = [await throughProxy(), await throughProxy()]
       refusing.proxy.refuse()
       silent.proxy.blackHole()
       const program = fileURLToPath(new URL('first-connection.program.ts', import.meta.url))
       const args = ['--import', TS_LOADER, program, server().url, refusing.url, silent.url]
       const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 50_000 })
-      expect(stdout).toBe('HOLDFAST_UNAVAILABLE\nHOLDFAST_UNAVAILABLE\n')
+      expect(stdout).toBe('HOLDFAST_UNAVAILABLE\n'.repeat(4))
     })
   })
 }

@@ -27,3 +27,8 @@ test('no object keeps the data of a caller whose call has failed or whose lease 
   await refusingServer.send('CONFIG', 'SET', 'min-replicas-to-write', '1')
   expect(await runProgram('caller-data.program.ts', server.url, refusingServer.url)).toEqual([])
 }, 90_000)
+
+test('no call leaves a record, timer or listener in memory that names its object', async () => {
+  await using server = await startRedis()
+  expect(await runProgram('own-records.program.ts', server.url)).toEqual(['control'])
+}, 90_000)

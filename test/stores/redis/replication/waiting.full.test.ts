@@ -10,6 +10,7 @@ import {
   type Variant,
 } from '../clients/variants.js'
 import { REAL_TIME_LEASE_MS } from '../../../faults/support/helpers.js'
+import { CALLS } from '../../../support/calls.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Request } from '../../../support/proxy.js'
 import { startRedis } from '../../../support/server.js'
@@ -226,6 +227,22 @@ describe.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
     })
   },
 )
+
+it('every call that grants waits for replicas, and no other call does', async () => {
+  await using servers = await startReplicated()
+  await using instance = await connectInstance(IOREDIS_6, servers, {
+    commandTimeout: 15_000,
+    replication: { timeout: 10_000 },
+  })
+  for (const { title, effect, prepare } of CALLS) {
+    const call = await prepare(instance.holdfast, title)
+    const before = await commandCount(servers.primary, 'wait')
+    await call()
+    const hasWaited = (await commandCount(servers.primary, 'wait')) > before
+    // A reset replaces a job's records with the command that also grants another attempt at a tick.
+    expect.soft(hasWaited, title).toBe(effect === 'grants' || title === 'holdfast.resetJob()')
+  }
+})
 
 describe('the `replication` option', () => {
   it.each([

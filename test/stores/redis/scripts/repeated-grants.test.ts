@@ -19,6 +19,7 @@ const GRANTS: Readonly<Record<string, (holdfast: Holdfast) => Promise<unknown>>>
   permit: (holdfast) => holdfast.permitSemaphore('x', { permits: 1 }).acquire(),
   'endless permit': (holdfast) =>
     holdfast.permitSemaphore('x', { permits: 1 }).acquire({ leaseTime: Number.MAX_SAFE_INTEGER }),
+  semaphore: (holdfast) => holdfast.semaphore('x', { permits: 1 }).acquire(),
   'detached lease': async (holdfast) => (await holdfast.lock('x').acquire()).detach({ leaseTime: 60_000 }),
 }
 

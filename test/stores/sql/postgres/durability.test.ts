@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { treatSemaphoresAsBusy } from '../../../faults/databases/busy-semaphore-races.js'
 import { POSTGRES, openFixture } from '../../../faults/databases/fixture.js'
+import { CALLS, FORGETFUL_OPS } from '../../../support/calls.js'
 import { eventually } from '../../../support/eventually.js'
 
 test('an acquire always waits for the synchronous standby, but a release waits only for a long lease', async () => {
@@ -69,4 +70,41 @@ test('every statement that grants or extends a lease commits synchronously', asy
   await expectDurable('a first permit', () => permits.acquire())
   treatSemaphoresAsBusy()
   await expectDurable('a permit of a busy semaphore', () => permits.acquire())
+})
+
+test('a retried change commits synchronously again, because the standby may lack its first attempt', async () => {
+  await using fixture = await openFixture(POSTGRES)
+  await fixture.query(RECORD_COMMITS)
+  const { holdfast, engine } = fixture.engine(undefined, {
+    identity: false,
+    commandTimeout: 30_000,
+    lockWatchdogTimeout: 3_600_000,
+  })
+  const execute = engine.execute.bind(engine)
+  const hasCommitted = async () =>
+    (await fixture.query('DELETE FROM commits RETURNING setting')).flat().includes('on')
+  for (const { title, effect, prepare } of CALLS) {
+    const call = await prepare(holdfast, title)
+    await hasCommitted()
+    let writes = 0
+    let previous: Promise<unknown> = Promise.resolve()
+    // Operations run one at a time, so that each commit belongs to a known attempt.
+    engine.execute = (operation, delivery) => {
+      const retried = previous.then(async () => {
+        const reply = await execute(operation, delivery)
+        const isWrite = await hasCommitted()
+        if (isWrite) writes++
+        await execute(operation, delivery)
+        expect
+          .soft(await hasCommitted(), `${operation.op} in ${title}`)
+          .toBe(isWrite && !FORGETFUL_OPS.test(operation.op))
+        return reply
+      })
+      previous = retried
+      return retried
+    }
+    await call()
+    engine.execute = execute
+    expect.soft(writes > 0, title).toBe(effect !== 'reads')
+  }
 })

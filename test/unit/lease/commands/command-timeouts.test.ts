@@ -1,8 +1,9 @@
 import fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
-import { ManualClock, type Clock, type Timer } from '../../../../src/util/clock.js'
+import { ManualClock, type Clock } from '../../../../src/util/clock.js'
 import { CommandTimeouts, type PendingCommand } from '../../../../src/lease/commands/command-timeouts.js'
 import { runtimeFixture } from '../../../support/intercepting-engine.js'
+import { KeepAliveClock } from '../../../support/keep-alive-clock.js'
 
 class Command implements PendingCommand {
   previous: PendingCommand | undefined = undefined
@@ -15,30 +16,6 @@ class Command implements PendingCommand {
     this.deadlineMs = deadlineMs
     this.keepAlive = keepAlive
     this.onDeadline = onDeadline
-  }
-}
-
-/** A manual clock that remembers which of its timers keep the process alive. */
-class KeepAliveTrackingClock extends ManualClock {
-  readonly alive = new Set<Timer>()
-
-  override setTimer(callback: () => void, delayMs: number, keepAlive = true): Timer {
-    const inner = super.setTimer(() => {
-      this.alive.delete(timer)
-      callback()
-    }, delayMs)
-    const timer: Timer = {
-      cancel: () => {
-        this.alive.delete(timer)
-        inner.cancel()
-      },
-      keepAlive: (on) => {
-        if (on) this.alive.add(timer)
-        else this.alive.delete(timer)
-      },
-    }
-    timer.keepAlive(keepAlive)
-    return timer
   }
 }
 
@@ -82,23 +59,23 @@ test('CommandTimeouts times out unanswered commands at their deadline, but never
 })
 
 test('CommandTimeouts keeps the process alive only while a keepAlive command is pending', async () => {
-  const clock = new KeepAliveTrackingClock()
+  const clock = new KeepAliveClock()
   const { timeouts, add } = make(clock)
   const background = add(100)
-  expect(clock.alive.size).toBe(0)
+  expect(clock.referenced.size).toBe(0)
   const foreground = add(110, true)
-  expect(clock.alive.size).toBe(1)
+  expect(clock.referenced.size).toBe(1)
   const other = add(120, true)
   timeouts.remove(foreground)
-  expect(clock.alive.size).toBe(1)
+  expect(clock.referenced.size).toBe(1)
   timeouts.remove(other)
-  expect(clock.alive.size).toBe(0)
+  expect(clock.referenced.size).toBe(0)
   timeouts.remove(background)
   await clock.advance(200)
   const again = add(300, true)
-  expect(clock.alive.size).toBe(1)
+  expect(clock.referenced.size).toBe(1)
   timeouts.remove(again)
-  expect(clock.alive.size).toBe(0)
+  expect(clock.referenced.size).toBe(0)
 })
 
 test('CommandTimeouts.canAppend() refuses a deadline earlier than the last pending one', () => {

@@ -1,0 +1,94 @@
+/** Breaks the connection at each command of every call. The engine holds no socket open, so only timers keep a process alive. */
+import { getEventListeners } from 'node:events'
+import { describe, expect, test, vi } from 'vitest'
+import { PreparedBackend } from '../../src/engine/backend.js'
+import { Holdfast } from '../../src/index.js'
+import { MemoryStore } from '../../src/stores/memory/store.js'
+import { ManualClock, systemClock } from '../../src/util/clock.js'
+import { CALLS, FORGETFUL_OPS, type Call } from '../support/calls.js'
+import {
+  InterceptingEngine,
+  neverReply,
+  trackPromise,
+  unavailable,
+  type Interceptor,
+} from '../support/intercepting-engine.js'
+import { KeepAliveClock } from '../support/keep-alive-clock.js'
+
+const answer: Interceptor = (_, run) => run()
+const refuse: Interceptor = () => unavailable('not-applied')
+const loseReply: Interceptor = (_, run) => run().then(() => unavailable('unknown'))
+
+/** Makes the call. Its command number `step` meets `fault`, and all later ones meet `afterwards`. */
+async function play({ prepare }: Call, step = 0, fault = answer, afterwards = fault) {
+  const clock = new KeepAliveClock()
+  vi.spyOn(systemClock, 'setTimer').mockImplementation((...args) => clock.setTimer(...args))
+  // The store stands for the server, so its own timer must not count.
+  const storeClock = Object.assign(new ManualClock(), { now: () => clock.now(), wall: () => clock.wall() })
+  const engine = new InterceptingEngine(new MemoryStore(storeClock))
+  const backend = new PreparedBackend(() => ({ engine, userSupplied: false, close: () => Promise.resolve() }))
+  const holdfast = new Holdfast(backend, {
+    clock,
+    identity: false,
+    commandTimeout: 500,
+    unavailableAfter: 1_000,
+  })
+  const call = await prepare(holdfast, 'x')
+  await clock.advance(0)
+  const ops: string[] = []
+  engine.interceptor = (operation, run, delivery) => {
+    const index = ops.push(operation.op) - 1
+    return (index < step ? answer : index === step ? fault : afterwards)(operation, run, delivery)
+  }
+  const { signal } = new AbortController()
+  const result = trackPromise(call({ signal, waitTime: 1_000 }))
+  await clock.advance(0)
+  while (!result.settled) {
+    expect(clock.referenced.size, `timers that await ${ops.join(', ')}`).toBeGreaterThan(0)
+    await clock.advance(50)
+  }
+  return { ...result, ops, clock, engine, holdfast, signal }
+}
+
+describe.for(CALLS)('$title', (call) => {
+  test('keeps the process alive until it ends, and leaves nothing behind that does', async () => {
+    for (const [step, op] of (await play(call)).ops.entries())
+      for (const fault of [neverReply, loseReply]) {
+        const { clock, engine, holdfast, signal } = await play(call, step, fault)
+        expect(getEventListeners(signal, 'abort'), op).toEqual([])
+        // A job goes on recording its end for as long as its lease lasts, or it would look crashed.
+        if (call.title === 'holdfast.once()' && holdfast.held().length > 0) await clock.advance(31_000)
+        for (let i = 0; i < 4; i++) {
+          expect(clock.referenced.size, `timers after ${op}`).toBe(0)
+          await clock.advance(270)
+        }
+        engine.interceptor = answer
+        await Promise.all([holdfast.close({ drain: 0 }), clock.advance(5_000)])
+        expect([clock.pendingTimers, engine.reconnectListeners.size], `${op} and close()`).toEqual([0, 0])
+      }
+  })
+
+  test('says that nothing has changed if nothing was sent', async () => {
+    const { value, error } = await play(call, 0, refuse)
+    if (call.effect === 'releases') expect(value).toBe('unknown')
+    else expect(error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
+  })
+
+  test('has its usual result if one reply is lost', async () => {
+    const usual = await play(call)
+    expect(usual.error).toBeUndefined()
+    for (const [step, op] of usual.ops.entries()) {
+      const { value, error } = await play(call, step, loseReply, answer)
+      // A re-entry makes one attempt, and this one needs the reply to confirm its `leaseTime`.
+      if (call.title === 'nested.acquire()') {
+        expect(error).toMatchObject({ outcome: 'unknown' })
+        continue
+      }
+      expect(error, op).toBeUndefined()
+      if (FORGETFUL_OPS.test(op)) continue
+      expect(value, op).toEqual(
+        usual.value instanceof Object ? expect.any(usual.value.constructor) : usual.value,
+      )
+    }
+  })
+})
