@@ -5,23 +5,24 @@ import { EXIT_CODES, Exit } from '../exit.js'
 import { findLock, lockNamed, notHeldError } from '../find-lock.js'
 import { formatElapsed, describeProcess } from '../output/locks.js'
 import { print, log } from '../output/print.js'
+import { withScanNotice } from '../output/scan-notice.js'
 import { formatJson, quoted } from '../output/text.js'
 import type { OutputOptions } from './inspect.js'
 
 /** Forces the release of a lock, after confirmation. @throws Exit if the lock is free or the user declines */
 export async function free(name: string, options: OutputOptions & { readonly yes?: true }): Promise<void> {
   await withInspection(options, async (holdfast, storeDescription) => {
-    const lock = await findLock(holdfast, name)
+    const lock = await withScanNotice(findLock(holdfast, name))
     if (lock === undefined) throw await notHeldError(holdfast, name, storeDescription)
     if (options.yes !== true) {
       await confirm(lock)
-      const currentLock = await findLock(holdfast, name)
+      const currentLock = await withScanNotice(findLock(holdfast, name))
       if (currentLock !== undefined && formatOwners(currentLock) !== formatOwners(lock))
         throw new Exit(EXIT_CODES.busy, `${quoted(name)} has a new holder: nothing was changed`)
     }
     const wasReleased = await forceRelease(holdfast, lock)
     // A writer's own read lock survives, as do permits beyond those listed. Freeing again could evict a new holder.
-    const lockNow = await lockNamed(holdfast, name).catch(() => null)
+    const lockNow = await withScanNotice(lockNamed(holdfast, name)).catch(() => null)
     const result = `${quoted(name)} ${wasReleased ? 'was' : 'had already been'} released`
     if (options.json === true)
       print(formatJson({ name, freed: wasReleased, holders: lock.holders, heldBy: lockNow?.holders }))

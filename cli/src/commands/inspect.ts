@@ -10,6 +10,7 @@ import {
   describeProcess,
 } from '../output/locks.js'
 import { logIfInteractive, print } from '../output/print.js'
+import { withScanNotice } from '../output/scan-notice.js'
 import { printRows, formatTable } from '../output/table.js'
 import { formatJson, quoted, formatDuration, escapeUnprintable } from '../output/text.js'
 
@@ -20,7 +21,7 @@ export interface OutputOptions extends StoreOptions {
 
 /** Lists the held locks. */
 export async function list(pattern: string | undefined, options: OutputOptions): Promise<void> {
-  const locks = await withInspection(options, (holdfast) => listLocks(holdfast, pattern))
+  const locks = await withInspection(options, (holdfast) => withScanNotice(listLocks(holdfast, pattern)))
   if (locks.length === 0) logIfInteractive(noMatchMessage(pattern))
   else if (options.json === true) for (const lock of locks) print(formatJson(lock))
   else if (process.stdout.isTTY) print(formatTable(LOCK_HEADINGS, locks.map(terminalRow)))
@@ -30,7 +31,7 @@ export async function list(pattern: string | undefined, options: OutputOptions):
 /** Shows one lock with its holders and waiters. @throws Exit if the lock is free */
 export async function show(name: string, options: OutputOptions): Promise<void> {
   const lock = await withInspection(options, async (holdfast, storeDescription) => {
-    const heldLock = await findLock(holdfast, name)
+    const heldLock = await withScanNotice(findLock(holdfast, name))
     if (heldLock === undefined) throw await notHeldError(holdfast, name, storeDescription)
     return { ...heldLock, token: await readToken(holdfast, heldLock) }
   })

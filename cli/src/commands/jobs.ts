@@ -4,6 +4,7 @@ import { EXIT_CODES, Exit } from '../exit.js'
 import { jobNamed } from '../find-lock.js'
 import { describeProcess } from '../output/locks.js'
 import { log, logIfInteractive, print } from '../output/print.js'
+import { withScanNotice } from '../output/scan-notice.js'
 import { formatTable, printRows } from '../output/table.js'
 import { formatDuration, formatJson, quoted } from '../output/text.js'
 import type { OutputOptions } from './inspect.js'
@@ -41,7 +42,7 @@ export async function jobs(pattern: string | undefined, options: JobsOptions): P
 /** A name such as `sync[eu]` is also a pattern, which does not match that name. */
 async function findJobs(holdfast: Holdfast, pattern: string | undefined): Promise<readonly JobStatus[]> {
   const job = pattern !== undefined && /[\\*?[]/.test(pattern) ? await jobNamed(holdfast, pattern) : undefined
-  return job === undefined ? holdfast.jobs({ pattern }) : [job]
+  return job === undefined ? withScanNotice(holdfast.jobs({ pattern })) : [job]
 }
 
 async function reset(name: string | undefined, options: JobsOptions): Promise<void> {

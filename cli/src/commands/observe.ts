@@ -5,6 +5,7 @@ import { findLock } from '../find-lock.js'
 import { interruptible } from '../interruptible.js'
 import { describeProcess } from '../output/locks.js'
 import { print } from '../output/print.js'
+import { withScanNotice } from '../output/scan-notice.js'
 import { formatJson, quoted, escapeUnprintable } from '../output/text.js'
 import type { OutputOptions } from './inspect.js'
 
@@ -16,7 +17,7 @@ export async function observe(name: string, options: OutputOptions): Promise<voi
       for await (const leader of holdfast.leader(name).observe({ signal })) print(format(leader))
     }).catch(async (error: unknown) => {
       if (!(error instanceof WrongTypeError)) throw error
-      const type = (await findLock(holdfast, name))?.type ?? 'another kind of object'
+      const type = (await withScanNotice(findLock(holdfast, name)))?.type ?? 'another kind of object'
       throw new Exit(EXIT_CODES.unavailable, `${quoted(name)} is not an election: it is stored as ${type}`)
     })
   // Poll instead of subscribing, so that the command stays read-only. On PostgreSQL, a subscriber writes to

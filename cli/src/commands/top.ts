@@ -8,6 +8,7 @@ import { onKey } from '../keyboard.js'
 import { Poller } from '../poller.js'
 import { LOCK_HEADINGS, terminalRow } from '../output/locks.js'
 import { print, log } from '../output/print.js'
+import { withScanNotice } from '../output/scan-notice.js'
 import { formatTable } from '../output/table.js'
 import { formatJson, escapeUnprintable } from '../output/text.js'
 import type { OutputOptions } from './inspect.js'
@@ -44,8 +45,10 @@ export async function top(
       const restoreTerminal = options.json === true ? undefined : onKey(quitOnQ)
       const poller = new Poller(options.json === true ? log : showOutage)
       try {
-        while (!signal.aborted) {
-          const pollResult = await poller.poll(listLocks(holdfast, pattern))
+        for (let isFirst = true; !signal.aborted; isFirst = false) {
+          const scan = listLocks(holdfast, pattern)
+          // A later notice would shift the table, which is redrawn in place.
+          const pollResult = await poller.poll(isFirst ? withScanNotice(scan) : scan)
           if (!(pollResult instanceof UnavailableError)) showLocks(pollResult, options, draw)
           await sleep(options.interval * 1_000, undefined, { signal }).catch(() => undefined)
         }

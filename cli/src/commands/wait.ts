@@ -6,6 +6,7 @@ import { findLock } from '../find-lock.js'
 import { interruptible } from '../interruptible.js'
 import { Poller } from '../poller.js'
 import { print } from '../output/print.js'
+import { withScanNotice } from '../output/scan-notice.js'
 import { formatJson, quoted } from '../output/text.js'
 import type { OutputOptions } from './inspect.js'
 
@@ -22,7 +23,7 @@ export async function waitUntilFree(name: string, options: OutputOptions): Promi
     interruptible(async (signal) => {
       const poller = new Poller()
       for (let pollDelayMs = MIN_POLL_MS; ; pollDelayMs = Math.min(pollDelayMs * 2, MAX_POLL_MS)) {
-        const pollResult = await poller.poll(findLock(holdfast, name))
+        const pollResult = await poller.poll(withScanNotice(findLock(holdfast, name)))
         if (pollResult === undefined) return false
         const remainingMs = deadlineMs - performance.now()
         if (remainingMs <= 0 && pollResult instanceof UnavailableError) throw pollResult

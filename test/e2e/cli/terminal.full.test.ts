@@ -1,8 +1,9 @@
 /** Tests the CLI on a pseudo-terminal: interactive commands, Ctrl-C, Ctrl-Z, `top` and prompts. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
+import { startProxy } from '../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { onTerminal } from './shell.js'
+import { holdfast, onTerminal } from './shell.js'
 
 const CTRL_C = '\x03'
 const CTRL_Z = '\x1a'
@@ -168,4 +169,28 @@ test('`holdfast free` releases nothing if the holder changed during the confirma
   await left.waitForOutput('[y/N]')
   left.type(CTRL_C)
   expect((await left.ended).out).not.toContain('    at ')
+})
+
+test('a slow scan is announced once, only on a terminal, and still gives its answer', async () => {
+  await using large = await startRedis()
+  await large.send('EVAL', "for i = 1, 12000 do redis.call('set', i, '') end", 0)
+  await using owner = await Holdfast.connect(large.url)
+  await using shown = await owner.lock('shown').acquire()
+  await using _freed = await owner.lock('freed').acquire()
+  using proxy = await startProxy({ port: large.port })
+  proxy.delayReplies(200, 'SCAN')
+  const answers = {
+    'show shown': shown.owner,
+    'ls shown': 'shown',
+    'free freed --yes': "'freed' is free",
+    jobs: 'No job has run',
+  }
+  const piped = holdfast(proxy.url, 'show', 'shown')
+  await Promise.all(
+    Object.entries(answers).map(async ([command, answer]) => {
+      const { out } = await onTerminal(proxy.url, `holdfast ${command}`).ended
+      expect(out.split('Scanning the store').slice(1)).toEqual([expect.stringContaining(answer)])
+    }),
+  )
+  expect(await piped).toMatchObject({ code: 0, err: '' })
 })
