@@ -36,6 +36,8 @@ const MUTANTS: readonly (readonly [
     'quietMs >= tonumber(ARGV[5])',
     'ARGV[5]',
   ],
+  ['a poll miscounts the waiters ahead', 'lock', 'lock/waitlist', 'ahead + 1', '1'],
+  ['a poll never skips a dead waiter', 'lock', 'lock/waitlist', ' or mustSkip', ''],
   ['a leave restarts the time', 'mutex', 'mutex/waitlist', `event == 'granted' and 'heard'`, `'heard'`],
   ['the next waiter is not woken', 'mutex', 'mutex/waitlist', 'index == 1 and entries[1]', 'false'],
   [

@@ -116,6 +116,16 @@ describe.each(TYPES)('the waitlist of a %s', (type, family) => {
     expect(await server().send('EXISTS', key)).toBe(0)
   })
 
+  test.for([
+    ['heard :: 1:60000', 0],
+    ['heard a:90000 1: b:80000', 2],
+  ] as const)('does not take the damage in "%s" for an entry', async ([text, ahead]) => {
+    await store(text)
+    await server().send('PEXPIRE', key, 60_000)
+    expect(await update(open(), 'busy', '1')).toEqual({ outcome: 'updated', ahead })
+    await server().send('DEL', key)
+  })
+
   test('is granted although the update of the waitlist fails', async () => {
     await server().send('ACL', 'SETUSER', `no-${type}`, 'on', '>secret', ...rulesFor(type), '-del')
     const attempt = {
