@@ -170,6 +170,15 @@ describe('SQL connections', () => {
     expect(driver.open).toHaveLength(0)
   })
 
+  it('are not reused after 10 s idle, even if a freeze has delayed their timer', async () => {
+    for (const text of ['a', 'b']) send(text)
+    await clock.advance(0)
+    clock.block(10_000)
+    send('thawed')
+    await clock.advance(0)
+    expect(driver.open.map(({ statements }) => statements.map(({ text }) => text))).toEqual([['thawed']])
+  })
+
   it('send a statement synchronously if a connection is idle', async () => {
     send('one')
     await clock.advance(0)
@@ -326,6 +335,13 @@ describe('while a lease is renewed', () => {
     isRenewed = false
     await clock.advance(10_000)
     expect([driver.open.length, clock.pendingTimers]).toEqual([0, 0])
+  })
+
+  it('the last connection stays in use after a freeze', async () => {
+    clock.block(10_000)
+    const renewal = send('renew')
+    await clock.advance(0)
+    expect([renewal.result, driver.created.length, driver.open.length]).toEqual(['answered', 3, 1])
   })
 
   it('a connection past its lifetime stays in use until the server accepts a replacement connection', async () => {
