@@ -1,10 +1,11 @@
 /** Tests listing, sweeping and creating the lock table. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { systemClock } from '../../../src/util/clock.js'
 import { newDelivery } from '../../../src/engine/engine.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
 import { Connections } from '../../../src/stores/sql/connections/connections.js'
+import { FOREVER_MS, PAGE_SIZE } from '../../../src/stores/sql/dialects/dialect.js'
 import { mysqlDialect } from '../../../src/stores/sql/dialects/mysql.js'
 import { newVersion, rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { postgresDialect } from '../../../src/stores/sql/dialects/postgres.js'
@@ -119,11 +120,26 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       await other.connections.transaction(async (run) => {
         const { text, values } = other.dialect.lock(ids.slice(0, 1), 0)
         await run(text, values)
+        using _startAtFirstRow = vi.spyOn(Math, 'random').mockReturnValue(0)
         await new Sweeper(systemClock, table).sweep()
       }, {})
       expect((await table.readRows(ids.slice(0, 1))).rows.size).toBe(1)
       expect((await table.readRows(ids.slice(500))).rows.size).toBe(0)
       await Promise.all([end(), other.end()])
+    })
+
+    test('is searched for stale rows one page per statement, however few are stale', async () => {
+      const { connections, driver, end } = openDirect()
+      const table = new Table(connections, driver, { table: { name: 'paged' }, createTable: true })
+      const ids = Array.from({ length: PAGE_SIZE + 2 }, (_, i) => rowIdOf(String(i))).sort()
+      const row = { name: '', version: 1, untilMs: 0, doc: '' }
+      const rows = ids.map((id, i) => ({ ...row, id, goneMs: i === PAGE_SIZE ? 0 : FOREVER_MS }))
+      await table.run((dialect) => dialect.insert(rows))
+      const first = await table.runRead((dialect) => dialect.scanForStale(''))
+      expect(first).toEqual({ staleRows: [], readCount: PAGE_SIZE, nextAfterId: ids[PAGE_SIZE - 1] })
+      const last = await table.runRead((dialect) => dialect.scanForStale(first.nextAfterId))
+      expect(last).toEqual({ staleRows: [{ id: ids[PAGE_SIZE], version: 1 }], readCount: 2, nextAfterId: '' })
+      await end()
     })
 
     test('is treated as empty if it is missing and createTable is false, and is used once another program creates it', async () => {

@@ -57,10 +57,10 @@ async function fileWithRows(goneMs: number) {
   return { url, holdfast, raw, countRows }
 }
 
-/** Connects a Holdfast whose first call starts a sweep. */
-async function connectSweeper(url: string) {
-  const random = vi.spyOn(Math, 'random').mockReturnValue(0)
-  return connect(url, { identity: false }).finally(() => random.mockRestore())
+/** Connects a Holdfast whose first call starts a sweep, at the first row. */
+function connectSweeper(url: string) {
+  vi.spyOn(Math, 'random').mockReturnValue(0)
+  return connect(url, { identity: false })
 }
 
 test('a sweep deletes old rows a page per turn', async () => {

@@ -1,0 +1,77 @@
+/** How many rows a sweep reads and leaves. The sweeper is the same on every database. */
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
+import { Connections } from '../../../../src/stores/sql/connections/connections.js'
+import { FOREVER_MS, PAGE_SIZE } from '../../../../src/stores/sql/dialects/dialect.js'
+import { rowIdOf } from '../../../../src/stores/sql/dialects/names.js'
+import { LockFile } from '../../../../src/stores/sql/sqlite/file.js'
+import { Sweeper } from '../../../../src/stores/sql/sweeper.js'
+import { Table } from '../../../../src/stores/sql/table.js'
+import { systemClock } from '../../../../src/util/clock.js'
+import { lockFileForTest, openRaw } from './lock-file.js'
+
+afterEach(() => void vi.restoreAllMocks())
+
+async function tableWith(permanentCount: number) {
+  const file = lockFileForTest()
+  const driver = await file.openDriver()
+  const connections = new Connections(driver, { maxConnections: 1, timeoutMs: 30_000, clock: systemClock })
+  onTestFinished(() => connections.close())
+  const table = new Table(connections, driver, { table: { name: 'locks' }, createTable: true })
+  let nameCount = 0
+  const add = (length: number, goneMs: number) => {
+    const row = { name: '', version: 1, untilMs: 0, goneMs, doc: '' }
+    const rows = Array.from({ length }, () => ({ ...row, id: rowIdOf(String(nameCount++)) }))
+    return table.run((dialect) => dialect.insert(rows))
+  }
+  await add(permanentCount, FOREVER_MS)
+  const raw = await openRaw(file.path)
+  const count = (goneMs: number) =>
+    Number(raw.prepare(`SELECT count(*) AS n FROM locks WHERE gone_ms = ${goneMs}`).all()[0]?.['n'])
+  const read = vi.spyOn(LockFile.prototype, 'read')
+  /** Returns how many rows were read. A new sweeper starts at the fraction `start` of the table. */
+  const sweep = async (start: number, sweeper = new Sweeper(systemClock, table)) => {
+    vi.spyOn(Math, 'random').mockReturnValue(start)
+    read.mockClear()
+    await sweeper.sweep()
+    expect(count(FOREVER_MS)).toBe(permanentCount)
+    return read.mock.results.flatMap(({ value }): unknown => value).length
+  }
+  return { table, raw, sweep, addStale: (length: number) => add(length, 0), countStale: () => count(0) }
+}
+
+test.for([10, 1_000, 10_000])(
+  'a sweep goes once round a table of %i rows, wherever it starts',
+  async (size) => {
+    const { raw, sweep, countStale } = await tableWith(size - 1)
+    for (const [start, lastId] of [
+      [0, 'f'],
+      [0.5, '7'],
+      [1 - 2 ** -32, 'fffffffe'],
+    ] as const) {
+      raw.exec(`INSERT INTO locks (id, name, version, until_ms, gone_ms, doc)
+      VALUES ('${lastId.padEnd(64, 'f')}', '', 1, 0, 0, '')`)
+      expect(await sweep(start)).toBeLessThanOrEqual(size + PAGE_SIZE)
+      expect(countStale()).toBe(0)
+    }
+  },
+)
+
+test('a sweep of a large table with few stale rows stops early, and the next ones continue it', async () => {
+  const { table, sweep, addStale, countStale } = await tableWith(29_000)
+  await addStale(50)
+  const sweeper = new Sweeper(systemClock, table)
+  for (let i = 0; i < 3; i++) expect(await sweep(0.5, sweeper)).toBeLessThanOrEqual(11_000)
+  expect(countStale()).toBe(0)
+})
+
+test('a large table does not grow under steady new names, even if each process sweeps only once', async () => {
+  const { sweep, addStale, countStale } = await tableWith(30_000)
+  for (let round = 0; round < 10; round++) {
+    await addStale(1_000)
+    await sweep((round * 0.618) % 1)
+    expect(countStale()).toBeLessThan(3_000)
+  }
+  await addStale(4_000)
+  await sweep(0.5)
+  expect(countStale()).toBe(0)
+})
