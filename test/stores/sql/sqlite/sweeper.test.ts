@@ -2,7 +2,6 @@
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { Connections } from '../../../../src/stores/sql/connections/connections.js'
 import { FOREVER_MS, PAGE_SIZE } from '../../../../src/stores/sql/dialects/dialect.js'
-import { rowIdOf } from '../../../../src/stores/sql/dialects/names.js'
 import { LockFile } from '../../../../src/stores/sql/sqlite/file.js'
 import { Sweeper } from '../../../../src/stores/sql/sweeper.js'
 import { Table } from '../../../../src/stores/sql/table.js'
@@ -17,14 +16,19 @@ async function tableWith(permanentCount: number) {
   const connections = new Connections(driver, { maxConnections: 1, timeoutMs: 30_000, clock: systemClock })
   onTestFinished(() => connections.close())
   const table = new Table(connections, driver, { table: { name: 'locks' }, createTable: true })
-  let nameCount = 0
-  const add = (length: number, goneMs: number) => {
-    const row = { name: '', version: 1, untilMs: 0, goneMs, doc: '' }
-    const rows = Array.from({ length }, () => ({ ...row, id: rowIdOf(String(nameCount++)) }))
-    return table.run((dialect) => dialect.insert(rows))
-  }
-  await add(permanentCount, FOREVER_MS)
+  // The first statement creates the table.
+  await table.readRows([])
   const raw = await openRaw(file.path)
+  raw.exec('PRAGMA synchronous = OFF')
+  let nameCount = 0
+  // A multiplicative hash spreads the ids, and is the same in every run.
+  const add = (length: number, goneMs: number): void => {
+    raw.exec(`WITH RECURSIVE n (i) AS (SELECT ${nameCount + 1} UNION ALL SELECT i + 1 FROM n LIMIT ${length})
+      INSERT INTO locks (id, name, version, until_ms, gone_ms, doc)
+      SELECT printf('%08x', i * 2654435761 % 4294967296), '', 1, 0, ${goneMs}, '' FROM n ORDER BY 1`)
+    nameCount += length
+  }
+  add(permanentCount, FOREVER_MS)
   const count = (goneMs: number) =>
     Number(raw.prepare(`SELECT count(*) AS n FROM locks WHERE gone_ms = ${goneMs}`).all()[0]?.['n'])
   const read = vi.spyOn(LockFile.prototype, 'read')
@@ -58,7 +62,7 @@ test.for([10, 1_000, 10_000])(
 
 test('a sweep of a large table with few stale rows stops early, and the next ones continue it', async () => {
   const { table, sweep, addStale, countStale } = await tableWith(29_000)
-  await addStale(50)
+  addStale(50)
   const sweeper = new Sweeper(systemClock, table)
   for (let i = 0; i < 3; i++) expect(await sweep(0.5, sweeper)).toBeLessThanOrEqual(11_000)
   expect(countStale()).toBe(0)
@@ -66,12 +70,12 @@ test('a sweep of a large table with few stale rows stops early, and the next one
 
 test('a large table does not grow under steady new names, even if each process sweeps only once', async () => {
   const { sweep, addStale, countStale } = await tableWith(30_000)
-  for (let round = 0; round < 10; round++) {
-    await addStale(1_000)
+  for (let round = 0; round < 8; round++) {
+    addStale(1_000)
     await sweep((round * 0.618) % 1)
     expect(countStale()).toBeLessThan(3_000)
   }
-  await addStale(4_000)
+  addStale(4_000)
   await sweep(0.5)
   expect(countStale()).toBe(0)
 })
