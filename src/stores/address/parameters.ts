@@ -39,6 +39,7 @@ export interface AddressWarning {
   readonly option?: Pick<Parameter, 'name' | 'value'>
 }
 
+const SPLIT_ADVICE = 'If that moves the locks, first stop all programs that share them'
 const IGNORED_EFFECT = 'is ignored'
 const describeSingleDriverEffect = (driver: string): string =>
   `is ignored by every driver except ${driver}, so programs with different drivers may not share locks`
@@ -47,7 +48,7 @@ const PORT_CAVEAT = { selects: 'port', remedy: 'write host:port' } as const
 const DATABASE_CAVEAT = { selects: 'database', remedy: 'write the database after the slash' } as const
 const SCHEMA_CAVEAT = {
   selects: 'schema',
-  remedy: "set the table option to 'schema.holdfast_locks'",
+  remedy: `set the table option to 'schema.holdfast_locks'. ${SPLIT_ADVICE}`,
 } as const
 const MYSQL_SOCKET_CAVEAT = {
   selects: 'host',
@@ -57,14 +58,14 @@ const MYSQL_SOCKET_CAVEAT = {
 const TABLE_CAVEAT = {
   selects: 'table',
   effect: IGNORED_EFFECT,
-  remedy: 'use the table option, or --table in the CLI',
+  remedy: `use the table option, or --table in the CLI. ${SPLIT_ADVICE}`,
 } as const
 const OPTION_CAVEAT = { selects: 'option', effect: IGNORED_EFFECT } as const
 const TOKENS_CAVEAT = { ...OPTION_CAVEAT, remedy: 'use the option, or --fencing-tokens in the CLI' } as const
 const SQL_OPTION_CAVEATS = {
   table: TABLE_CAVEAT,
   fencingTokens: TOKENS_CAVEAT,
-  keyPrefix: { ...OPTION_CAVEAT, remedy: 'use the option, or --prefix in the CLI' },
+  keyPrefix: { ...OPTION_CAVEAT, remedy: `use the option, or --prefix in the CLI. ${SPLIT_ADVICE}` },
 } as const
 
 /** The recognised parameters of Redis and Valkey addresses. */
