@@ -22,12 +22,7 @@ export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readon
           'processes on two machines, or in a virtual machine and its host, can hold the same lock.',
         remedy: `put the file on a local disk. ${MOVE_ADVICE}`,
       }),
-    facts.isMountedAlone === undefined &&
-      finding('note', 'not-told', {
-        what: 'This system does not list its mounts in /proc.',
-        consequence: 'the doctor could not check how the lock file is mounted.',
-        remedy: 'check that the file is on a local disk, and that containers mount its whole folder.',
-      }),
+    facts.isMountedAlone === undefined && unknownMountFinding(finding),
     facts.isMountedAlone === true &&
       finding('warning', 'file-sharing', {
         what: 'The lock file is mounted without its folder, so its -wal and -shm files are not shared.',
@@ -66,4 +61,12 @@ export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readon
         remedy: 'on Linux, let it read /proc. Otherwise, lower lockWatchdogTimeout if that is too long.',
       }),
   ].filter((item) => item !== false)
+}
+
+function unknownMountFinding(finding: FindingFactory): Finding {
+  return finding('note', 'not-told', {
+    what: 'This system does not list its mounts in /proc.',
+    consequence: 'the doctor could not check how the lock file is mounted.',
+    remedy: 'check that the file is on a local disk, and that containers mount its whole folder.',
+  })
 }
