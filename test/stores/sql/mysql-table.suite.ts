@@ -66,11 +66,7 @@ export function mysqlTableSuite(url: () => string): void {
   })
 
   test('an acquire that is blocked by the table lock of a dump names the remedy', async () => {
-    await using holdfast = await Holdfast.connect(url(), {
-      table: 'dumped',
-      commandTimeout: 30_000,
-      unavailableAfter: 0,
-    })
+    await using holdfast = await Holdfast.connect(url(), { table: 'dumped', unavailableAfter: 5_000 })
     await holdfast.lock('warm').using(() => undefined)
     const dump = await createConnection(url())
     await dump.query('LOCK TABLES dumped READ LOCAL')
