@@ -49,6 +49,20 @@ export function firstConnectionSuite(
     ])
   })
 
+  test('a call keeps the process alive while it waits for a connection that was lost', async () => {
+    const { proxy, url } = await throughProxy()
+    const program = fileURLToPath(new URL('lost-connection.program.ts', import.meta.url))
+    const running = promisify(execFile)(process.execPath, ['--import', TS_LOADER, program, url], {
+      timeout: 50_000,
+    })
+    running.child.stdout?.once('data', () => {
+      proxy.refuse()
+      proxy.cutAll()
+      running.child.stdin?.end()
+    })
+    expect((await running).stdout).toBe('connected\nended\n')
+  })
+
   describe('the first connection of createHoldfast(address)', () => {
     test('is never opened by an unused instance, even after close()', async () => {
       const { proxy, url } = await throughProxy()

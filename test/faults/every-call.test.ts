@@ -20,7 +20,7 @@ const refuse: Interceptor = () => unavailable('not-applied')
 const loseReply: Interceptor = (_, run) => run().then(() => unavailable('unknown'))
 
 /** Makes the call. Its command number `step` meets `fault`, and all later ones meet `afterwards`. */
-async function play({ prepare }: Call, step = 0, fault = answer, afterwards = fault) {
+async function play({ title, prepare }: Call, step = 0, fault = answer, afterwards = fault) {
   const clock = new KeepAliveClock()
   vi.spyOn(systemClock, 'setTimer').mockImplementation((...args) => clock.setTimer(...args))
   // The store stands for the server, so its own timer must not count.
@@ -29,12 +29,13 @@ async function play({ prepare }: Call, step = 0, fault = answer, afterwards = fa
   const backend = new PreparedBackend(() => ({ engine, userSupplied: false, close: () => Promise.resolve() }))
   const holdfast = new Holdfast(backend, {
     clock,
-    identity: false,
+    // Publishing the identity adds commands in the background, but gives a listing a record to fetch.
+    identity: title === 'holdfast.locks()' ? undefined : false,
     commandTimeout: 500,
     unavailableAfter: 1_000,
   })
   const call = await prepare(holdfast, 'x')
-  await clock.advance(0)
+  await clock.advance(3_000)
   const ops: string[] = []
   engine.interceptor = (operation, run, delivery) => {
     const index = ops.push(operation.op) - 1

@@ -183,6 +183,14 @@ export const CALLS: readonly Call[] = [
       acquire: ['grants', ({ lock, within }, options) => lock.acquire({ ...options, ...LEASED, within })],
     },
   ),
+  ...callsOn(
+    'nested leases',
+    async (holdfast, name) => {
+      const outer = await holdfast.lock(name).acquire(LEASED)
+      return { outer, inner: await holdfast.lock(name).acquire({ ...LEASED, within: outer }) }
+    },
+    { release: ['releases', ({ inner, outer }) => inner.release().then(() => outer.release())] },
+  ),
   ...callsOn('semaphore', (holdfast, name) => holdfast.semaphore(name), SEMAPHORE),
   ...callsOn('semaphore grant', (holdfast, name) => holdfast.semaphore(name, { permits: 3 }).acquire(), {
     release: ['releases', (grant) => grant.release()],
