@@ -42,7 +42,9 @@ async function play({ title, prepare }: Call, step = 0, fault = answer, afterwar
     return (index < step ? answer : index === step ? fault : afterwards)(operation, run, delivery)
   }
   const { signal } = new AbortController()
-  const result = trackPromise(call({ signal, waitTime: 1_000 }))
+  // The timer of a `waitTime` could hide a missing one. Without it, these calls would never retry or never give up.
+  const waitTime = /\.(try|campaign)/.test(title) ? 1_000 : undefined
+  const result = trackPromise(call({ signal, waitTime }))
   await clock.advance(0)
   while (!result.settled) {
     expect(clock.referenced.size, `timers that await ${ops.join(', ')}`).toBeGreaterThan(0)
