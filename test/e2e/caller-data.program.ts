@@ -100,7 +100,7 @@ class Scene {
       })
     return context.run(data, route).then(
       () => 'done',
-      ({ name }: Error) => name,
+      (error: unknown) => (error as Error).name,
     )
   }
 

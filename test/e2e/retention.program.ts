@@ -55,6 +55,22 @@ function countKeptLeases(round: Round): Promise<number> {
   })
 }
 
+/** Weighs buffers, because only a full collection clears a `WeakRef`. */
+async function bodiesOutliveYoungCollections(): Promise<boolean> {
+  const [count, bodyBytes] = [10, 100_000]
+  const serve = (_: unknown, user: number) => {
+    const body = new Uint8Array(bodyBytes)
+    const route = () => other.lock(`user ${user}`).using(() => body.length)
+    return route()
+  }
+  for (let i = 0; i < 3; i++) gc?.()
+  const bytesBefore = process.memoryUsage().arrayBuffers
+  await Promise.all(Array.from({ length: count }, serve))
+  await sleep(100)
+  for (let i = 0; i < 3; i++) gc?.({ type: 'minor' })
+  return process.memoryUsage().arrayBuffers - bytesBefore > (count * bodyBytes) / 4
+}
+
 const reference = await other.lock('busy').using(firstRequest)
 const renewsInRequest = await locks()
   .lock('second')
@@ -87,7 +103,16 @@ const rounds: Record<string, Round> = {
 const leakingLoops = []
 for (const [name, round] of Object.entries(rounds))
   if ((await countKeptLeases(round)) > ROUNDS / 2) leakingLoops.push(name)
+// Collections that fall during the calls rightly promote their bodies, so the majority of the rounds decides.
+let keepingRounds = 0
+for (let round = 0; round < 7; round++) if (await bodiesOutliveYoungCollections()) keepingRounds += 1
+const keepsBodies = keepingRounds > 3
 console.log(
-  JSON.stringify({ renewsInRequest, keepsRequest: (await countAlive([reference])) > 0, leakingLoops }),
+  JSON.stringify({
+    renewsInRequest,
+    keepsRequest: (await countAlive([reference])) > 0,
+    keepsBodies,
+    leakingLoops,
+  }),
 )
 await Promise.all([locks().close(), other.close()])

@@ -12,11 +12,12 @@ async function runProgram(name: string, ...addresses: string[]): Promise<unknown
   return JSON.parse(stdout)
 }
 
-test('an instance keeps neither the request that created it nor the leases of a loop', async () => {
+test('an instance keeps neither finished requests nor the leases of a loop', async () => {
   await using server = await startRedis()
   expect(await runProgram('retention.program.ts', server.url)).toEqual({
     renewsInRequest: false,
     keepsRequest: false,
+    keepsBodies: false,
     leakingLoops: [],
   })
 }, 90_000)
