@@ -138,7 +138,7 @@ export async function requestChange<R extends { readonly outcome: string }>(
   } catch (error) {
     if (!(error instanceof EngineError)) throw error
     if (retriedRequest.outcomeUnknown) undoInBackground(runtime, target, request.undo)
-    throw toCallerError(target, error, retriedRequest.outcomeUnknown)
+    throw toUnavailableError(error, target.displayName, target.noun)
   } finally {
     runtime.endRelease()
   }
@@ -168,18 +168,6 @@ export async function queryTarget<R extends { readonly outcome: string }>(
 ): Promise<Exclude<R, { readonly outcome: 'wrongType' | 'dead' }>> {
   if (runtime.closed) throw new ClosedError(target.displayName)
   return checkReply(target, await runtime.commands.untilAnswered(send, target.displayName, target.noun))
-}
-
-/** Converts an engine error to the error that the caller sees. */
-function toCallerError(target: RequestTarget, error: EngineError, outcomeUnknown: boolean): Error {
-  const { message, kind, cause, shortfall } = error
-  // Report the outcome as unknown if any attempt may have been applied, even if the last one was never sent.
-  const outcome = outcomeUnknown ? 'unknown' : error.outcome
-  return toUnavailableError(
-    new EngineError(message, { kind, outcome, cause, shortfall }),
-    target.displayName,
-    target.noun,
-  )
 }
 
 /** Creates the error for a semaphore or latch whose key in the store contains data of another type. */

@@ -1,3 +1,4 @@
+import { EngineError } from '../../engine/engine.js'
 import type { Clock } from '../../util/clock.js'
 import { backoffMs, stalledMs } from '../../util/timeouts.js'
 
@@ -42,19 +43,22 @@ export interface RetryTimer {
 
 /**
  * Repeats an attempt with backoff until it succeeds. Rejects with the last error at the deadline, or once
- * `shouldRetry` is false.
+ * `shouldRetry` is false. Its outcome is `unknown` if any attempt may have been applied.
  */
 export async function retry<T>(timer: RetryTimer, options: RetryOptions<T>): Promise<T> {
   const { attempt, shouldRetry, keepAlive } = options
   const delays = new RetryDelays()
   let { deadlineMs = Infinity } = options
   let attemptAtMs = timer.clock.now()
+  let mayBeApplied = false
   const backOff = async (error: unknown): Promise<void> => {
+    mayBeApplied ||= error instanceof EngineError && error.outcome === 'unknown'
     const delayMs = delays.next()
     const nowMs = timer.clock.now()
     deadlineMs += stalledMs(nowMs - attemptAtMs, timer.timeoutMs)
     attemptAtMs = nowMs + delayMs
-    if (!shouldRetry(error, attemptAtMs) || attemptAtMs >= deadlineMs) throw error
+    if (!shouldRetry(error, attemptAtMs) || attemptAtMs >= deadlineMs)
+      throw mayBeApplied ? withUnknownOutcome(error) : error
     await timer.pause(delayMs, keepAlive)
     // After a stall during the pause, the next attempt would otherwise have no time left.
     const stallMs = stalledMs(timer.clock.now() - attemptAtMs, 0)
@@ -69,4 +73,10 @@ export async function retry<T>(timer: RetryTimer, options: RetryOptions<T>): Pro
       await backOff(error)
     }
   }
+}
+
+function withUnknownOutcome(error: unknown): unknown {
+  if (!(error instanceof EngineError) || error.outcome === 'unknown') return error
+  const { message, kind, cause, shortfall } = error
+  return new EngineError(message, { kind, outcome: 'unknown', cause, shortfall })
 }
