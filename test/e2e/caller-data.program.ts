@@ -75,7 +75,7 @@ class Scene {
   constructor(type: string, outcome: string) {
     this.#type = type
     this.#name = `${type} ${outcome}`
-    this.holdfast = createHoldfast(outcome === 'unavailable' ? failingAddress : address)
+    this.holdfast = createHoldfast(outcome.startsWith('unavailable') ? failingAddress : address)
     this.use = OBJECTS[type]?.(this.holdfast, this.#name) ?? assert.fail()
     scenes.push(this)
   }
@@ -133,6 +133,11 @@ const OUTCOMES: Record<string, (scene: Scene) => Promise<void>> = {
   released: async (scene) => assert.equal(await scene.call({}), 'done'),
   thrown: async (scene) => assert.equal(await scene.call({ throws: true }), 'Error'),
   unavailable: async (scene) => assert.notEqual(await scene.call({ waitTime: 200 }), 'done'),
+  async 'unavailable for the undo'(scene) {
+    // Once the instance is connected, it sends the attempt before the abort.
+    await scene.use({ waitTime: 0 }, () => undefined).catch(() => undefined)
+    assert.notEqual(await scene.call({ abortsAfter: Promise.resolve() }), 'done')
+  },
   async 'timed out'(scene) {
     await scene.block()
     void scene.addLaterCallers()
