@@ -67,3 +67,8 @@ export function describeValue(value: unknown): string {
       return `a ${typeof value}`
   }
 }
+
+/** Returns the message of any thrown value. */
+export function messageOf(error: unknown): string {
+  return isError(error) ? error.message : String(error)
+}

@@ -5,6 +5,9 @@
  */
 import type { WrongTypeReply, Reservable, ReservedReply } from './common.js'
 
+/** How long the store keeps a request's idempotency record, so that a late copy is not applied twice. */
+export const REQUEST_TTL_MS = 60_000
+
 /** The fields of an operation that changes a counter at most once, however often it is delivered. */
 export interface IdempotentOperation<Op extends string> {
   readonly op: Op

@@ -1,13 +1,12 @@
 import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { WrongTypeReply } from '../../engine/operations.js'
+import { REQUEST_TTL_MS } from '../../engine/operations/semaphore.js'
 import { ClosedError, WrongTypeError } from '../../errors.js'
 import type { CommandOptions } from './commands.js'
 import { retry } from './retry.js'
 import { toEngineError, maybeApplied, toUnavailableError, isRetryable } from './failures.js'
 import type { CallRuntime } from './call-runtime.js'
 
-/** How long the server remembers a request, in order to recognize duplicates. */
-export const REQUEST_TTL_MS = 60_000
 /**
  * How long after the first send a request may be resent. This is well below {@link REQUEST_TTL_MS}, so the
  * server still recognizes the duplicate.

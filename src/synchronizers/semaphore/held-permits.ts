@@ -1,17 +1,13 @@
 import { events, type GiveBackOutcome } from '../../diagnostics.js'
 import { reportIfPublishRefused } from '../../lease/commands/call-events.js'
 import type { SemaphoreEndReply } from '../../engine/operations.js'
+import { REQUEST_TTL_MS } from '../../engine/operations/semaphore.js'
 import type { UnleasedPermits } from '../../lease/hold/open-permits.js'
 import { returnFrame, takeFrame, type HolderFrame } from '../../lease/commands/holder-frame.js'
 import { SITE_NOT_CAPTURED, type CallSite } from '../../lease/commands/call-sites.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import type { RunnableLease } from '../../locks/run-with-lease.js'
-import {
-  RetriedRequest,
-  REQUEST_TTL_MS,
-  type Send,
-  type RequestTarget,
-} from '../../lease/commands/request.js'
+import { RetriedRequest, type Send, type RequestTarget } from '../../lease/commands/request.js'
 import { printAs } from '../../util/print-as.js'
 
 /** How long a release is retried in the background while the server is unreachable. */

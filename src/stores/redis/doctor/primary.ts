@@ -1,5 +1,6 @@
 /** Collects the facts about one primary: its configuration, clock, commands, permissions and replicas. */
 import type { Clock } from '../../../util/clock.js'
+import { messageOf } from '../../../util/errors.js'
 import type {
   ProbeResult,
   ClockReading,
@@ -14,7 +15,7 @@ import { AdapterError, type ClientAdapter, type RawReply } from '../clients/adap
 import { parseInfoFields, parseConfigValue } from '../clients/replies.js'
 import { withReplyTimeout } from '../errors.js'
 import { SHARDED_PUBSUB_PROBE } from '../topology.js'
-import { createQuery, messageOf, readClock, type ServerQuery } from './query.js'
+import { createQuery, readClock, type ServerQuery } from './query.js'
 import { commandsOf, requiredCommands } from './requirements.js'
 import { collectReplicaFacts } from './replica.js'
 import { probeScripting, probePermissions, probeWrite, type PermissionReport } from './permissions.js'

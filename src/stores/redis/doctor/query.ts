@@ -1,6 +1,6 @@
 /** Helpers for querying one server, which return errors as values so that the doctor can report them. */
 import type { Clock } from '../../../util/clock.js'
-import { isError } from '../../../util/errors.js'
+import { messageOf } from '../../../util/errors.js'
 import type { ProbeResult, ClockReading } from '../../../engine/facts.js'
 import type { RawReply } from '../clients/adapter.js'
 
@@ -16,11 +16,6 @@ export function createQuery(send: (command: readonly string[]) => Promise<RawRep
       return { why: messageOf(error) }
     }
   }
-}
-
-/** Returns the message of any thrown value. */
-export function messageOf(error: unknown): string {
-  return isError(error) ? error.message : String(error)
 }
 
 /**

@@ -8,16 +8,11 @@ import type {
   PermitsTtlReply,
   ReleaseReply,
 } from '../../../engine/operations.js'
+import { REQUEST_TTL_MS } from '../../../engine/operations/semaphore.js'
 import { lockTombstoneKey, permitLeasesKey, requestKey, reservationKey, semaphoreChannel } from '../names.js'
 import * as scripts from '../scripts.js'
 import { releaseWithFallback, type TombstoneArgs } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
-
-/**
- * The TTL of an idempotency record. While the record exists, a delayed duplicate of the request is not
- * applied again.
- */
-const RECORD_TTL_MS = 60_000
 
 /** The handlers for the operations of a semaphore with leased permits. */
 export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery], true> = {
@@ -75,7 +70,7 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
   },
   'permits.update': ({ name, id, leaseMs, request }, runner, delivery) => {
     const keys = { leases: permitLeasesKey(name), request: requestKey(name, request) }
-    const args = { ...keys, nowMs: runner.now(), leaseMs, recordTtlMs: RECORD_TTL_MS, id }
+    const args = { ...keys, nowMs: runner.now(), leaseMs, recordTtlMs: REQUEST_TTL_MS, id }
     return runner.routedTo(name).send(scripts.permitsUpdate, args, delivery)
   },
   'permits.ttl': ({ name, id }, runner, delivery) =>
@@ -89,15 +84,15 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
   },
   'permits.set': ({ name, permits, request }, runner, delivery) => {
     const args = { ...keysOf(name), request: requestKey(name, request), ...publishArgs(name, runner) }
-    return runner.send(scripts.permitsSet, { ...args, permits, recordTtlMs: RECORD_TTL_MS }, delivery)
+    return runner.send(scripts.permitsSet, { ...args, permits, recordTtlMs: REQUEST_TTL_MS }, delivery)
   },
   'permits.try-set': ({ name, permits, request }, runner, delivery) => {
     const args = { ...keysOf(name), request: requestKey(name, request), ...publishArgs(name, runner) }
-    return runner.send(scripts.permitsTrySet, { ...args, permits, recordTtlMs: RECORD_TTL_MS }, delivery)
+    return runner.send(scripts.permitsTrySet, { ...args, permits, recordTtlMs: REQUEST_TTL_MS }, delivery)
   },
   'permits.add': ({ name, permits, total = -1, request }, runner, delivery) => {
     const args = { ...keysOf(name), request: requestKey(name, request), ...publishArgs(name, runner) }
-    return runner.send(scripts.permitsAdd, { ...args, permits, total, recordTtlMs: RECORD_TTL_MS }, delivery)
+    return runner.send(scripts.permitsAdd, { ...args, permits, total, recordTtlMs: REQUEST_TTL_MS }, delivery)
   },
 }
 

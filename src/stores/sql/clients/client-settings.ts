@@ -4,11 +4,6 @@ export type UnknownObject = Readonly<Record<string, unknown>>
 /** The default timeout for opening a connection. */
 export const CONNECT_TIMEOUT_MS = 10_000
 
-/** Whether the value can have properties: an object or a function. */
-export function isObject(value: unknown): value is UnknownObject {
-  return (typeof value === 'object' && value !== null) || typeof value === 'function'
-}
-
 /** Returns a number or a non-empty string as a string, and undefined for any other value. */
 export function settingToString(value: unknown): string | undefined {
   return typeof value === 'number' || (typeof value === 'string' && value !== '') ? String(value) : undefined

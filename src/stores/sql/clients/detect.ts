@@ -3,9 +3,10 @@ import { mysql2DriverOf } from './mysql2.js'
 import { pgDriverOf } from './pg.js'
 import type { SqlDriver } from '../connections/driver.js'
 import { postgresDriverOf } from './postgres-js.js'
-import { isObject, type UnknownObject } from './client-settings.js'
+import type { UnknownObject } from './client-settings.js'
 import { EventEmitter } from 'node:events'
 import { fieldOf } from '../../../util/sql-query.js'
+import { isObject } from '../../../util/objects.js'
 
 /**
  * Recognises a pool or client of pg, postgres.js or mysql2 by its shape, and creates a driver with its settings.

@@ -2,14 +2,8 @@ import { configureSession, withLateReplyRejection } from './mysql-session.js'
 import { BaseConnection, type ConnectOptions } from './base-connection.js'
 import { PACKAGE_LOADERS } from './packages.js'
 import type { StatementResult, SqlConnection, SqlDriver, SqlValue } from '../connections/driver.js'
-import {
-  isObject,
-  CONNECT_TIMEOUT_MS,
-  type UnknownObject,
-  settingToString,
-  formatAddress,
-} from './client-settings.js'
-import { hasMethods } from '../../../util/objects.js'
+import { CONNECT_TIMEOUT_MS, type UnknownObject, settingToString, formatAddress } from './client-settings.js'
+import { hasMethods, isObject } from '../../../util/objects.js'
 
 /** The part of a mysql2 connection that Holdfast uses. */
 interface Mysql2Connection {

@@ -4,14 +4,13 @@ import { ConnectionStatements, PreparedStatements } from './pg-statements.js'
 import type { StatementResult, SqlDriver, SqlValue } from '../connections/driver.js'
 import { PostgresSession, type Notice, type PostgresWire } from './postgres-session.js'
 import {
-  isObject,
   secondsToLimitMs,
   CONNECT_TIMEOUT_MS,
   type UnknownObject,
   settingToString,
   formatAddress,
 } from './client-settings.js'
-import { hasMethods } from '../../../util/objects.js'
+import { hasMethods, isObject } from '../../../util/objects.js'
 import { fieldOf } from '../../../util/sql-query.js'
 
 /** The part of a pg client that Holdfast uses. */

@@ -241,11 +241,6 @@ export function codeOf(error: unknown): string {
   return typeof code === 'string' || typeof code === 'number' ? String(code) : ''
 }
 
-/** Copies an error with the outcome `not-applied`, for an operation that is known to have written nothing. */
-export function asNotApplied({ kind, cause, message }: EngineError): EngineError {
-  return new EngineError(message, { kind, outcome: 'not-applied', cause })
-}
-
 /**
  * Returns an outage if a statement has failed with a refused login. PgBouncer logs in to the server only when a statement
  * needs it. The next attempt to connect finds out whether the refusal lasts.

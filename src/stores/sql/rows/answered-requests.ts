@@ -1,5 +1,6 @@
 import { RequestRecords } from '../../../engine/model/request-records.js'
 import type { KeyState } from '../../../engine/model/state.js'
+import { REQUEST_TTL_MS } from '../../../engine/operations/semaphore.js'
 
 /** An operation that carries a request id for deduplication. */
 interface IdempotentRequest {
@@ -7,8 +8,6 @@ interface IdempotentRequest {
   readonly request: string
 }
 
-/** How long an unanswered request is tracked. This matches the lifetime of its idempotency record. */
-const UNANSWERED_RETENTION_MS = 60_000
 const MAX_NAMES = 1_000
 
 /**
@@ -26,7 +25,7 @@ export class AnsweredRequests {
   begin({ name, request }: IdempotentRequest, nowMs: number): () => void {
     const isRetry = this.#unansweredSendTimes.has(request)
     for (const [requestId, sentAtMs] of this.#unansweredSendTimes) {
-      if (sentAtMs > nowMs - UNANSWERED_RETENTION_MS) break
+      if (sentAtMs > nowMs - REQUEST_TTL_MS) break
       this.#unansweredSendTimes.delete(requestId)
     }
     this.#unansweredSendTimes.set(request, nowMs)

@@ -1,4 +1,5 @@
 import { backoffMs } from '../../../util/timeouts.js'
+import { shuffled } from '../../../util/objects.js'
 import type { Host } from '../../address/syntax.js'
 import { groupByFamily, resolveEndpoints, type Endpoint } from './endpoints.js'
 
@@ -69,9 +70,4 @@ export class ServerList {
       Number(ip === this.#lastEndpoint?.ip && port === this.#lastEndpoint.port)
     return endpoints.sort((a, b) => sortRank(a) - sortRank(b))
   }
-}
-
-function shuffled<T>(items: readonly T[]): T[] {
-  const rankedItems = items.map((item) => ({ item, rank: Math.random() }))
-  return rankedItems.sort((a, b) => a.rank - b.rank).map(({ item }) => item)
 }

@@ -1,11 +1,12 @@
 /** Collects the facts about an ensemble that the doctor evaluates. */
 import type { ProbeResult, ZooKeeperFacts, RootNodeFacts, EnsembleSession } from '../../../engine/facts.js'
+import { messageOf } from '../../../util/errors.js'
 import { hasCode } from '../clients/errors.js'
 import { openSession, validateSessionConfig } from '../clients/open-session.js'
 import type { SessionConfig } from '../clients/session.js'
 import type { ClientSession } from '../clients/client-session.js'
 import { decodeName, parseQueueNode } from '../znodes/layout.js'
-import { probeHost, messageOf, probeLock } from './probes.js'
+import { probeHost, probeLock } from './probes.js'
 
 /** The maximum number of children of the root that are inspected. */
 const MAX_INSPECTED_CHILDREN = 100

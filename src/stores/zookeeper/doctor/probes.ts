@@ -1,6 +1,6 @@
 /** The doctor's active checks: four-letter commands to each server, and a trial lock. */
 import { randomUUID } from 'node:crypto'
-import { isError } from '../../../util/errors.js'
+import { messageOf } from '../../../util/errors.js'
 import type { EnsembleServer, UnavailableServer, TestLockFailure } from '../../../engine/facts.js'
 import { formatHost, type Host } from '../../address/syntax.js'
 import { groupByFamily, describeEndpoint, resolveEndpoints } from '../clients/endpoints.js'
@@ -81,9 +81,4 @@ async function acquireAndRelease(session: ClientSession, parent: string): Promis
     // removes an empty container node.
     await session.delete(parent).catch(() => undefined)
   }
-}
-
-/** Returns the message of a thrown value. */
-export function messageOf(error: unknown): string {
-  return isError(error) ? error.message : String(error)
 }

@@ -19,11 +19,10 @@ import type {
   SemaphoreDelete,
   SemaphoreDeleteReply,
 } from '../../../../engine/operations.js'
+import { REQUEST_TTL_MS } from '../../../../engine/operations/semaphore.js'
 import type { CounterUpdate, Counters } from '../counters.js'
 
 const kind = 'permits'
-/** How long an idempotency record is kept, so that a retried change is not applied twice. */
-const IDEMPOTENCY_RECORD_TTL_MS = 60_000
 
 /** The result of reading a semaphore's total. */
 export interface TotalSnapshot {
@@ -125,7 +124,7 @@ function changeTotal<RefusalOutcome extends string>(
     const outcome = total === undefined ? refusal : 'set'
     const stateWithRecord = withRecord(
       state,
-      { request, requestMs: IDEMPOTENCY_RECORD_TTL_MS },
+      { request, requestMs: REQUEST_TTL_MS },
       { result: outcome, nowMs },
     )
     return withoutWake(total === undefined ? stateWithRecord : withCounter(stateWithRecord, total), {
