@@ -1,19 +1,20 @@
 import { readFileSync } from 'node:fs'
 import { EXIT_CODES, Exit } from './exit.js'
-import { quoted } from './output/text.js'
+import { quoted, withoutPassword } from './output/text.js'
 
 const ENV_ASSIGNMENT_PATTERN = /^(export\s+)?\w+\s*=/
 
 /** Reads the address for `--url-file`. Errors never quote the content, which is a secret. @throws Exit */
 export function readUrlFile(path: string): string {
   if (path.includes('://')) throw new Exit(EXIT_CODES.usage, '--url-file takes a file name, not an address')
+  const shownPath = withoutPassword(path)
   const usageError = (problem: string): Exit =>
-    new Exit(EXIT_CODES.usage, `--url-file ${quoted(path)} ${problem}`)
+    new Exit(EXIT_CODES.usage, `--url-file ${quoted(shownPath)} ${problem}`)
   let content: Buffer
   try {
     content = readFileSync(path)
   } catch (error) {
-    throw usageError(`cannot be read: ${(error as Error).message}`)
+    throw usageError(`cannot be read: ${(error as Error).message.replace(path, () => shownPath)}`)
   }
   const text = decode(content)
   if (text === undefined) throw usageError('is not text in UTF-8, or in UTF-16 with a byte order mark')

@@ -31,7 +31,7 @@ export function checkSeparator(holdfast: Command, argv: readonly string[]): void
     EXIT_CODES.usage,
     unknownFlag === undefined
       ? `Unexpected argument '${withoutPassword(extraOperand.text)}'. Put the command after --, ${USAGE_EXAMPLE}`
-      : `Unknown option '${unknownFlag}' (see holdfast help ${command.name()})`,
+      : `Unknown option '${withoutPassword(unknownFlag)}' (see holdfast help ${command.name()})`,
   )
 }
 

@@ -79,6 +79,7 @@ describe('--url-file', () => {
   test('reports an error if the file is missing, or if the value is a URL instead of a file name', () => {
     expect(() => readUrlFile(join(folder, 'missing'))).toThrow(/missing' cannot be read: ENOENT/)
     expect(() => readUrlFile(ADDRESS)).toThrow(/^--url-file takes a file name, not an address$/)
+    expect(() => readUrlFile('app:secret@host')).toThrow(/^--url-file 'app:…' cannot be read: (?!.*secret)/)
   })
 
   test('overrides HOLDFAST_URL, and does not pass the address to the command', async () => {

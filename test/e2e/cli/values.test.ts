@@ -178,6 +178,7 @@ test.for([
   ['elect --ttl 30 job -- true', "Unknown option '--ttl'"],
   ['run job -nZ 30 -- true', "Unknown option '-Z'"],
   ['run job --password=secret psql', "Unknown option '--password'"],
+  ['run job --url\tredis://app:secret@host psql', "Unknown option '--url\tredis://…'"],
   ['run job --fenced --fencing-tokens -- true', "Option '--fencing-tokens' needs a value"],
   ['run job -nw -- true', "Option '-w' needs a value"],
   ['run job redis://app:secret@host -- true', "Unexpected argument 'redis://…'"],
