@@ -1,6 +1,7 @@
 import { inspect } from 'node:util'
 import { expect, test } from 'vitest'
-import { connect, SqlGuard, type Holdfast } from '../../../src/index.js'
+import { connect, exponentialBackoff, RedisGuard, SqlGuard, type Holdfast } from '../../../src/index.js'
+import { observeLocks } from '../../../src/otel/observe-locks.js'
 
 type Call = (value: never, holdfast: Holdfast) => unknown
 
@@ -38,7 +39,9 @@ test.for<[string, Call]>([
   ['permitSemaphore', (options, holdfast) => holdfast.permitSemaphore('a', options)],
   ['wait', (options, holdfast) => holdfast.countDownLatch('a').wait(options)],
   ['permits', (options, holdfast) => holdfast.permitSemaphore('a', { permits: 1 }).acquire(options)],
-  ['semaphore', (options, holdfast) => holdfast.semaphore('a').using(options, work)],
+  ['semaphore', (options, holdfast) => holdfast.semaphore('a', options)],
+  ['trySet', (options, holdfast) => holdfast.semaphore('a').trySet(1, options)],
+  ['semaphore.using', (options, holdfast) => holdfast.semaphore('a').using(options, work)],
   ['singleFlight', (options, holdfast) => holdfast.singleFlight('a', options, work)],
   ['watch', (options, holdfast) => holdfast.watch('a', options)],
   ['redLock', (options, holdfast) => holdfast.redLock('a', [holdfast], options)],
@@ -49,9 +52,24 @@ test.for<[string, Call]>([
       await lease.detach(options)
     },
   ],
+  [
+    'adopt',
+    async (options, holdfast) => {
+      const lease = await holdfast.lock('a').acquire()
+      await holdfast.adopt(await lease.detach({ leaseTime: 60_000 }), options)
+    },
+  ],
+  ['mutex', (options, holdfast) => holdfast.mutex('a', options)],
+  ['fairLock', (options, holdfast) => holdfast.fairLock('a', options)],
+  ['observe', (options, holdfast) => holdfast.leader('a').observe(options)],
+  ['cronCoordinator', (options, holdfast) => holdfast.cronCoordinator(options)],
+  ['locks', (options, holdfast) => holdfast.locks(options).next()],
   ['jobs', (options, holdfast) => holdfast.jobs(options)],
   ['doctor', (options, holdfast) => holdfast.doctor(options)],
   ['close', (options, holdfast) => holdfast.close(options)],
+  ['exponentialBackoff', exponentialBackoff],
+  ['observeLocks', (options) => observeLocks(options)()],
+  ['RedisGuard', (options) => new RedisGuard({}, options)],
   ['SqlGuard', (options) => new SqlGuard({ dialect: 'postgres', ...(options as object) })],
 ])('no error about an option of %s quotes the password of an address', async ([, call]) => {
   // The error for an unknown option lists all the others, so a new option is tested too.

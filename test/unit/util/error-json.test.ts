@@ -73,9 +73,10 @@ describe('a Holdfast error serialised as JSON', () => {
     expect(JSON.stringify(causedBy(cause))).not.toContain('hunter2')
   })
 
-  // At this length, quadratic time exceeds the test's timeout.
-  test.each(['://?', '://:', '/', '?'])('redacts a message with a million times %j', (text) => {
-    const json = JSON.stringify(causedBy(`${text.repeat(1_000_000)}&password=hunter2`))
+  // At this length, quadratic time exceeds the test's timeout. Vitest cannot interrupt synchronous code, but `vm` can.
+  test.for(['://?', '://:', '/', '?'])('redacts a message with a million times %j', (text, { task }) => {
+    const error = causedBy(`${text.repeat(1_000_000)}&password=hunter2`)
+    const json = String(runInNewContext('JSON.stringify(error)', { error }, { timeout: task.timeout }))
     expect(json.slice(-20)).toContain('&password=…')
   })
 
