@@ -22,7 +22,7 @@ import { loadLibrary } from '../../../../src/stores/sql/sqlite/library.js'
 import { signalWaiters, watchSignals } from '../../../../src/stores/sql/sqlite/wake-file.js'
 import { Sweeper } from '../../../../src/stores/sql/sweeper.js'
 import { Table } from '../../../../src/stores/sql/table.js'
-import { ManualClock, systemClock } from '../../../../src/util/clock.js'
+import { systemClock } from '../../../../src/util/clock.js'
 import { TrackedPromise } from '../../../contract/concurrency.js'
 import { engineOf } from '../../../contract/latency-environment.js'
 import { eventually } from '../../../support/eventually.js'
@@ -375,17 +375,4 @@ describe('the doctor', () => {
     const report = await (await connect(url)).doctor({ members })
     expect(codesOf(report)).toEqual(['member-same-server', 'member-same-host', 'member-same-host'])
   })
-})
-
-test('keeps its connection for the release after long synchronous work, but not for a later call', async () => {
-  const clock = new ManualClock()
-  const lock = (await connect(lockFileForTest().url, { clock, identity: false })).lock('report')
-  const lease = await lock.acquire()
-  using close = vi.spyOn(LockFile.prototype, 'close')
-  clock.block(11_000)
-  expect(await lease.release()).toBe('released')
-  expect(close).not.toHaveBeenCalled()
-  clock.block(11_000)
-  expect(await lock.isLocked()).toBe(false)
-  expect(close).toHaveBeenCalledOnce()
 })

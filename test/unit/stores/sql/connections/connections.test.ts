@@ -170,13 +170,30 @@ describe('SQL connections', () => {
     expect(driver.open).toHaveLength(0)
   })
 
-  it('are not reused after 10 s idle, even if a freeze has delayed their timer', async () => {
-    for (const text of ['a', 'b']) send(text)
+  it.for([1, 3])('are replaced if all %i were silently dropped during a freeze', async (maxConnections) => {
+    connections = new Connections(driver, { maxConnections, timeoutMs: TIMEOUT_MS, clock })
+    for (const text of ['a', 'b', 'c']) send(text)
     await clock.advance(0)
     clock.block(10_000)
-    send('thawed')
+    isSilent = true
+    const thawed = send('thawed')
+    isSilent = false
     await clock.advance(0)
-    expect(driver.open.map(({ statements }) => statements.map(({ text }) => text))).toEqual([['thawed']])
+    expect(thawed.result).toBe('answered')
+    await clock.advance(TIMEOUT_MS + 1_000)
+    expect(driver.open).toEqual([driver.created[maxConnections]])
+  })
+
+  it.for([
+    ['is replaced', undefined, [false, true]],
+    ['still serves if the server is full', { code: '53300', severity: 'FATAL' }, [true]],
+  ] as const)('after long synchronous work, the last one %s', async ([, refusal, open]) => {
+    await connections.ping()
+    driver.refusal = refusal && Object.assign(new Error('too many clients'), refusal)
+    clock.block(10_000)
+    const release = send('release')
+    await clock.advance(0)
+    expect([release.result, driver.created.map(({ isOpen }) => isOpen)]).toEqual(['answered', open])
   })
 
   it('send a statement synchronously if a connection is idle', async () => {
