@@ -21,9 +21,12 @@ export function checkReplication(facts: ReplicationFacts, finding: FindingFactor
   const replicaList = listedReplicas(info)
   const replicaCount = replicaList.online + replicaList.syncing.length
   const fixedAckCount = typeof replication.acks === 'number' ? replication.acks : 0
+  // A server that does not list its replicas may still count them.
+  const online = Number(info.get('connected_slaves') ?? Infinity)
   if (hidesReplicas(info))
     return [
       ...checkMinReplicas(facts, replicaCount, finding),
+      ...(fixedAckCount > online ? checkAcks(replication, { online, syncing: [] }, finding) : []),
       ...(fixedAckCount > 0 ? checkWaitPermission(facts, finding) : []),
       hiddenReplicasFinding(finding),
     ]

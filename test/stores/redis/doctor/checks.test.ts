@@ -174,6 +174,12 @@ test('hidden replicas are not too few, but a number of `acks` still needs WAIT',
   expect(findingsFor({ info: hidden.info, facts: { wait: refused } })).toMatchObject([note])
 })
 
+test('replicas that INFO counts but does not list can still be too few', () => {
+  const codesFor = (count: number) =>
+    findingsFor({ info: { slave0: '', slave1: '' }, checkOptions: acks(count) }).map(({ code }) => code)
+  expect([codesFor(2), codesFor(3)]).toEqual([['not-told'], ['replication-unmet', 'not-told']])
+})
+
 test('the doctor warns about a denied WAIT command only when Holdfast would send WAIT', () => {
   const facts = { wait: refused }
   const soft = findingsFor({ facts, checkOptions: { replication: { ...any, acks: 'all' } } })
