@@ -207,6 +207,7 @@ export function batchesOn(brand: DatabaseProfile): void {
         const failure = await executeAll(engine, [acquire('retried')]).catch(String)
         await session.query('ROLLBACK')
         expect(failure).toContain('keeps the row in the lock table locked')
+        expect(failure).not.toContain('mysqldump')
         const names = [...new Set(cable.sent.join().match(/holdfast_[\da-f]{32}_\d+/g))]
         expect(names.length).toBeGreaterThan(1)
         expect(new Set(names.map((name) => name.replace(/_\d+$/, ''))).size).toBe(names.length)
