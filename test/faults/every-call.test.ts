@@ -77,8 +77,8 @@ describe.for(CALLS)('$title', (call) => {
     else expect(error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
   })
 
-  // A group reports the failure of its last round, and a job's last commands follow its result.
-  if (call.effect !== 'reads' && !/(multi|red)Lock\.acquire|once|singleFlight/.test(call.title))
+  // A job's last commands follow its result.
+  if (call.effect !== 'reads' && !/once|singleFlight/.test(call.title))
     test('says that the outcome is unknown if its last reply is lost, and no retry is sent', async () => {
       const { value, error } = await play(call, (await play(call)).ops.length - 1, loseReply, refuse)
       if (call.effect === 'releases') expect(value).toBe('unknown')
