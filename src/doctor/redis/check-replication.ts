@@ -164,7 +164,8 @@ function checkWaitPermission(
       consequence: replication.explicit
         ? 'no lock can be acquired, because the replication option requires WAIT.'
         : 'grants do not wait for replicas, so a promoted replica may lack the latest grants.',
-      remedy: 'grant the user +wait.',
+      remedy:
+        'grant the user +wait. If the server has no WAIT, use one that has, or accept that a failover can lose locks.',
     }),
   ]
 }
