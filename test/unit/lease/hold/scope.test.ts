@@ -1,8 +1,8 @@
 /** What the async context records about read locks, and the warnings for self-waits and lost leases. */
 import { AsyncResource } from 'node:async_hooks'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { afterEach, expect, it } from 'vitest'
-import type { HeldLease, Lease } from '../../../../src/lease/hold/lease.js'
+import { afterEach, assert, expect, it } from 'vitest'
+import { HeldLease, type Lease } from '../../../../src/lease/hold/lease.js'
 import { holdsReadLease, inheritedLeases, Scope } from '../../../../src/lease/hold/scope.js'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
@@ -180,7 +180,70 @@ it.each([
     for (const each of contexts) {
       const inherited = each.runInAsyncScope(() => [...inheritedLeases(runtime.scope.current?.entered)])
       expect(inherited.length).toBeLessThan(40)
-      expect(new Set(inherited.map(({ target }) => target.name))).toEqual(new Set(groups.flat()))
+      expect(new Set(inherited.flatMap(({ lease }) => lease?.lock ?? []))).toEqual(new Set(groups.flat()))
     }
   },
 )
+
+/** Calls `run()` of each lease from the async context that the last call has left. Returns those contexts. */
+async function runInChain(
+  leases: readonly Lease[],
+  context = new AsyncResource('round'),
+): Promise<AsyncResource[]> {
+  const contexts: AsyncResource[] = []
+  for (const lease of leases)
+    contexts.push(
+      await (contexts.at(-1) ?? context).runInAsyncScope(() => lease.run(() => new AsyncResource('round'))),
+    )
+  return contexts
+}
+
+it('the earlier contexts of a loop inside run() forget a lease that has ended', async () => {
+  const fixture = runtimeFixture()
+  const [first, second] = await Promise.all([fixture.lock('a').acquire(), fixture.lock('b').acquire()])
+  const contexts = await runInChain(Array<Lease>(20).fill(first))
+  await first.release()
+  await runInChain(Array<Lease>(20).fill(second), contexts.at(-1))
+  const inherited = contexts.flatMap((context) =>
+    context.runInAsyncScope(() => [...inheritedLeases(fixture.runtime.scope.current?.entered)]),
+  )
+  expect(inherited.filter(({ lease }) => lease === first).length).toBe(0)
+})
+
+it('each context of a loop inside run() still finds its own lease, and may re-enter it', async () => {
+  const fixture = runtimeFixture()
+  const outer = await fixture.lock().acquire()
+  assert(outer instanceof HeldLease)
+  const inner = await fixture.lock().acquire({ within: outer })
+  const start = await outer.runCallback(() => new AsyncResource('start'), {
+    isAsync: false,
+    reentrant: false,
+  })
+  const leases = Array.from({ length: 30 }, (_, round) => (round % 6 < 3 ? outer : inner))
+  for (const [round, context] of (await runInChain(leases, start)).entries()) {
+    const found = context.runInAsyncScope(() => fixture.runtime.scope.find(outer.hold.target))
+    expect([found?.lease === leases[round], found?.entry?.reentrant]).toEqual([true, true])
+  }
+})
+
+it("a group's callback can end after its lease was pruned from the context", async () => {
+  const fixture = runtimeFixture()
+  const other = await fixture.lock('c').acquire()
+  const group = new MultiLockImpl(fixture.runtime, [fixture.lock('a'), fixture.lock('b')])
+  const result = group.using(async (lease) => {
+    await lease.release()
+    await runInChain(Array<Lease>(20).fill(other))
+    return 'done'
+  })
+  await expect(result).resolves.toBe('done')
+})
+
+it('a call keeps the enclosing lease that it has found, although the context is pruned', async () => {
+  const fixture = runtimeFixture()
+  const lease = await fixture.lock().acquire()
+  assert(lease instanceof HeldLease)
+  const [, context] = await runInChain([lease, lease])
+  const found = context?.runInAsyncScope(() => fixture.runtime.scope.find(lease.hold.target))
+  await runInChain(Array<Lease>(20).fill(lease), context)
+  expect(found?.lease).toBe(lease)
+})
