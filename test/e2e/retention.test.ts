@@ -26,6 +26,8 @@ test('no object keeps the data of a caller whose call has failed or whose lease 
   await using server = await startRedis()
   await using refusingServer = await startRedis()
   await refusingServer.send('CONFIG', 'SET', 'min-replicas-to-write', '1')
+  // A latch's wait only reads, so also refuse the keys that start with "la".
+  await refusingServer.send('ACL', 'SETUSER', 'default', 'resetkeys', '~[^l]*', '~l[^a]*')
   expect(await runProgram('caller-data.program.ts', server.url, refusingServer.url)).toEqual([])
 }, 90_000)
 
