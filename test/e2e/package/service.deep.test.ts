@@ -79,6 +79,14 @@ async function startStores(kind: string): Promise<Stores> {
   return { url, queueUrl: redis.url, holdfast, queue }
 }
 
+/** Connects as soon as the process listens, and sends nothing. */
+function openUnusedConnection({ port }: Replica): Promise<unknown> {
+  return until(() => {
+    const socket = createConnection(port, '127.0.0.1').on('error', () => {})
+    return once(socket, 'connect')
+  })
+}
+
 class Deployment {
   /** The status and path of each response. */
   readonly responses: string[] = []
@@ -127,7 +135,7 @@ class Deployment {
 
   /** Calls each route over a connection that is kept alive, until the process refuses. */
   async sendRequests(replica: Replica): Promise<void> {
-    await this.untilRecorded(replica, 'end', 'queue')
+    await openUnusedConnection(replica)
     const clients = ['/users/1/charge', '/webhook', '/export', '/oauth'].map(async (route) => {
       for (let i = 0; ; i++) {
         const path = `${route}?id=${replica.child.pid}-${i}`
@@ -264,10 +272,7 @@ describe('a service', { timeout: 180_000 }, () => {
     await deployment.untilRecorded(leader, 'begin', 'singleton')
     const standby = await deployment.start()
     await deployment.untilRecorded(standby, 'waits', 'lock:worker')
-    await once(
-      createConnection(standby.port, '127.0.0.1').on('error', () => {}),
-      'connect',
-    )
+    await openUnusedConnection(standby)
     expect(await terminate(standby)).toEqual(CLEAN_EXIT)
 
     const { code, stderr } = await (await deployment.start([], leader.port)).ended
