@@ -22,6 +22,7 @@ const RECIPES = ['migrations', 'webhooks', 'oauth-tokens', 'tenant-limits', 'sin
 const ROUTES = `
 app.post('/webhook', async ({ query }, response) => response.sendStatus(await handleWebhook(query.id)))
 app.post('/export', async (_, response) => response.sendStatus(await handleExport(1)))
+app.post('/large', (_, response) => response.end(Buffer.alloc(20_000_000)))
 app.post('/oauth', async (_, response) => response.send(await getAccessToken(1)))
 `
 const APPLICATION = replaceIn(
@@ -281,6 +282,28 @@ describe('a service', { timeout: 180_000 }, () => {
     expect(stderr).not.toContain('deadline')
     expect(await terminate(leader)).toEqual(CLEAN_EXIT)
     await deployment.expectAllWorkEnded()
+  })
+
+  test('sends the rest of a large response to a slow client', async () => {
+    const deployment = new Deployment(await startStores('Redis'))
+    const replica = await deployment.start()
+    const post = (path: string) => fetch(`http://127.0.0.1:${replica.port}${path}`, { method: 'POST' })
+    const response = await until(() => post('/large'))
+    const exit = terminate(replica)
+    await until(() => expect(post('/').then((other) => other.text())).rejects.toThrow())
+    expect((await response.arrayBuffer()).byteLength).toBe(20_000_000)
+    expect(await exit).toEqual(CLEAN_EXIT)
+  })
+
+  test('does not wait for the pipelined requests of a client that has hung up', async () => {
+    const deployment = new Deployment(await startStores('Redis'))
+    const replica = await deployment.start()
+    await deployment.untilRecorded(replica, 'begin', 'singleton')
+    const socket = createConnection(replica.port, '127.0.0.1')
+    socket.write('POST /large HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(3))
+    await once(socket, 'readable')
+    socket.destroy()
+    expect(await terminate(replica)).toEqual(CLEAN_EXIT)
   })
 
   // Among other busy parts, one that returns too early would go unnoticed.
