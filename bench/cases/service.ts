@@ -124,7 +124,7 @@ async function measureService(bench: BenchContext, store: FleetStore): Promise<T
     ]),
     note: [
       describeUnlocked(unique, duplicated),
-      `Memory is a process's highest RSS in the warm-up at full speed, which was ${summariseTurns(unlockedTurnsOf(burst)).memoryMb.toFixed(0)} MB without a lock.`,
+      `Memory is the highest mean RSS of the processes after a turn of the warm-up at full speed, which was ${summariseTurns(unlockedTurnsOf(burst)).memoryMb.toFixed(0)} MB without a lock.`,
       `Added CPU time in each third of the turns without duplicates: ${describeTrend(unique).join('; ')}.`,
       `A round trip took ${roundTripMs.toFixed(1)} ms. The processes ran on Node ${services.nodeVersion}.`,
     ].join(' '),
