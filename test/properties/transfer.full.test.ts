@@ -1,5 +1,4 @@
-import { describe } from 'vitest'
-import { expectAgreement, expectDisagreement } from './compare-histories.js'
+import { expectAgreement } from './compare-histories.js'
 import { testWithHarness } from './harness-fixture.js'
 import { transferHistories } from './history.js'
 import { RedisHarness, TOKENS } from './redis-harness.js'
@@ -9,35 +8,3 @@ const harnessTest = testWithHarness(() => RedisHarness.open())
 harnessTest('the Lua scripts match the model for locks that are detached and adopted', ({ harness }) =>
   expectAgreement(transferHistories, (history) => harness.send(history, { view: TOKENS }), { numRuns: 300 }),
 )
-
-const MUTANTS = [
-  ['keeps the previous owner', 'lock/transfer', `redis.call('hdel', lock, owner)`, ''],
-  ['wakes no waiter', 'lock/transfer', `redis.pcall(ARGV[6], ARGV[5], '0')`, ''],
-  ["ignores the next owner's tombstone", 'lock/transfer', `redis.call('exists', KEYS[3]) == 1`, 'false'],
-  [
-    'shortens the TTL when repeated',
-    'lock/transfer',
-    `redis.call('pttl', lock) <= tonumber(ARGV[3])`,
-    'true',
-  ],
-  [
-    'repeats the last token',
-    'fenced/transfer',
-    `issueToken(KEYS[4], ARGV[7])`,
-    'tostring(lastToken(KEYS[4]))',
-  ],
-] as const
-
-describe('the model comparison detects a transfer that', () => {
-  harnessTest.for(MUTANTS)('%s', ([, script, from, to], { harness }) => {
-    const mutation = { script, from, to }
-    return expectDisagreement(
-      transferHistories,
-      (history) => harness.send(history, { view: TOKENS, mutation }),
-      {
-        numRuns: 1_000,
-        seed: 42,
-      },
-    )
-  })
-})

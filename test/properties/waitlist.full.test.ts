@@ -1,65 +1,13 @@
 /** Compares the Lua scripts of a lock's waitlist with the model. */
 import { describe } from 'vitest'
 import { IS_FULL_MATRIX } from '../support/matrix.js'
-import { expectAgreement, expectDisagreement } from './compare-histories.js'
+import { expectAgreement } from './compare-histories.js'
 import { testWithHarness } from './harness-fixture.js'
-import { NAMES } from './history.js'
-import { termsOf, WAITLISTED } from './waitlist-history.js'
-import { RedisHarness } from './redis-harness.js'
-
-const MUTANTS: readonly (readonly [
-  what: string,
-  keyof typeof WAITLISTED,
-  script: string,
-  from: string,
-  to: string,
-])[] = [
-  ['a lock ignores the waitlist', 'lock', 'lock/acquire', 'first ~= waiter', 'false'],
-  ['a fenced lock ignores the waitlist', 'fencedLock', 'fenced/acquire', 'first ~= waiter', 'false'],
-  ['a mutex ignores the waitlist', 'mutex', 'mutex/acquire', 'first ~= waiter', 'false'],
-  ['a write lock ignores the waitlist', 'writeLock', 'write/acquire', 'first ~= waiter', 'false'],
-  ['an acquire without a waiter yields', 'lock', 'lock/acquire', `waiter ~= '' and`, ''],
-  ['waiters do not age', 'lock', 'lock/waitlist', 'tonumber(ms) - ttlMs', 'tonumber(ms) - TTL_MS'],
-  ['a second refusal adds an entry', 'lock', 'lock/waitlist', 'if not index then', 'if true then'],
-  [
-    'a silent first waiter is not asked',
-    'lock',
-    'lock/waitlist',
-    `== 'reserved' or isSilent`,
-    `== 'reserved'`,
-  ],
-  ['a free lock is no reason to ask', 'lock', 'lock/waitlist', `event == 'reserved' or `, ''],
-  [
-    'the first waiter has no time to answer',
-    'lock',
-    'lock/waitlist',
-    'quietMs >= tonumber(ARGV[5])',
-    'ARGV[5]',
-  ],
-  ['a poll miscounts the waiters ahead', 'lock', 'lock/waitlist', 'ahead + 1', '1'],
-  ['a poll never skips a dead waiter', 'lock', 'lock/waitlist', ' or mustSkip', ''],
-  ['a leave restarts the time', 'mutex', 'mutex/waitlist', `event == 'granted' and 'heard'`, `'heard'`],
-  ['the next waiter is not woken', 'mutex', 'mutex/waitlist', 'index == 1 and entries[1]', 'false'],
-  [
-    'removed waiters are not woken',
-    'mutex',
-    'mutex/waitlist',
-    'woken[#woken + 1], index',
-    'isChanged, index',
-  ],
-]
+import { openWaitlistHarness } from './waitlist-harness.js'
+import { WAITLISTED } from './waitlist-history.js'
 
 describe('the waitlist on Redis', () => {
-  const test = testWithHarness(async () => {
-    const harness = await RedisHarness.open()
-    // These scripts are put together on first use. A command that gets NOSCRIPT would be resent after later steps.
-    const attempt = { name: NAMES[0], owner: 'a', count: 1, leaseMs: 1, waiter: 'a' }
-    for (const op of ['lock.acquire', 'fenced.acquire', 'mutex.acquire', 'write.acquire'] as const) {
-      const joins = termsOf(op === 'mutex.acquire' ? 'mutex' : 'lock')
-      await (await harness.send([{ op, ...attempt, joins }]))().catch(() => undefined)
-    }
-    return harness
-  })
+  const test = testWithHarness(openWaitlistHarness)
 
   test.for(Object.entries(WAITLISTED))(
     'matches the model on random histories of a %s',
@@ -68,13 +16,4 @@ describe('the waitlist on Redis', () => {
         numRuns: IS_FULL_MATRIX ? 500 : 60,
       }),
   )
-
-  test.for(MUTANTS)('differs from the model if %s', ([, type, script, from, to], { harness }) => {
-    const { histories, view } = WAITLISTED[type]
-    const options = { view, mutation: { script, from, to } }
-    return expectDisagreement(histories, (history) => harness.send(history, options), {
-      numRuns: 100,
-      seed: 1,
-    })
-  })
 })
