@@ -1,7 +1,7 @@
 /** Random histories of locks: operations by several owners, writes by other programs, and the passing of time. */
 import fc from 'fast-check'
 import type { HoldId, Operation } from '../../src/engine/operations.js'
-import { operation, withoutTokenKind, withoutWait, withoutWaiter } from './operation.js'
+import { operation, withoutTokenKind, withoutWait, withoutWaiter, type Complete } from './operation.js'
 
 /** Leases and time steps are multiples of this, so that the test's own run time cannot change what expires. */
 export const TIME_UNIT_MS = 10_000
@@ -59,7 +59,7 @@ function ownerOf(owners: readonly string[]): fc.Arbitrary<string> {
   return fc.oneof(...owners.map((owner, i) => ({ weight: owners.length - i, arbitrary: fc.constant(owner) })))
 }
 
-function holds(owner: fc.Arbitrary<string>): fc.Arbitrary<HoldId[]> {
+function holds(owner: fc.Arbitrary<string>): fc.Arbitrary<Complete<HoldId>[]> {
   return fc.array(fc.record({ name, owner }), { minLength: 1, maxLength: 3 })
 }
 

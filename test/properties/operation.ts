@@ -2,7 +2,17 @@ import fc from 'fast-check'
 import type { Operation } from '../../src/engine/operations.js'
 
 type Named<Op> = Extract<Operation, { readonly op: Op }>
-type Generators<O> = { readonly [Field in Exclude<keyof O, 'op'>]: fc.Arbitrary<O[Field]> }
+/** One generator may serve several operations, and `keyof` would give only the fields that they share. */
+type FieldOf<O> = O extends unknown ? Exclude<keyof O, 'op'> : never
+type ValueOf<O, Field> = O extends unknown ? O[Field & keyof O] : never
+type Generators<O> = { readonly [Field in FieldOf<O>]: fc.Arbitrary<Complete<ValueOf<O, Field>>> }
+
+/** Demands each optional field at any depth. Its value may still be undefined. */
+export type Complete<T> = T extends readonly (infer Item)[]
+  ? readonly Complete<Item>[]
+  : T extends object
+    ? { readonly [Field in Extract<keyof T, string>]: Complete<T[Field]> }
+    : T
 
 /**
  * Generates an operation. The compiler demands a generator for each field, even an optional one, so that a field which

@@ -1,7 +1,7 @@
 /** Repeats the histories of exclusive locks with added updates of their waitlists, and with a `waiter` in each acquire. */
 import fc from 'fast-check'
 import { WAITLIST_TTL_MS } from '../../src/engine/model/waitlist.js'
-import type { WaitlistUpdate } from '../../src/engine/operations.js'
+import type { WaitlistTerms, WaitlistUpdate } from '../../src/engine/operations.js'
 import {
   fencedHistories,
   handOffHistories,
@@ -10,6 +10,7 @@ import {
   TIME_UNIT_MS,
   type Action,
 } from './history.js'
+import type { Complete } from './operation.js'
 import { READ_WRITE, readWriteHistories } from './read-write-history.js'
 import { LOCKS, TOKENS, type KeyEntry, type StateView } from './redis-harness.js'
 
@@ -23,7 +24,11 @@ const CHANNEL_PREFIXES = {
   'read-write': 'redisson_rwlock',
 }
 /** The times are whole units, so that the time that the test takes decides nothing. */
-export const termsOf = (family: Family) => ({ family, silenceMs: 2 * TIME_UNIT_MS, answerMs: TIME_UNIT_MS })
+export const termsOf = (family: Family): Complete<WaitlistTerms> => ({
+  family,
+  silenceMs: 2 * TIME_UNIT_MS,
+  answerMs: TIME_UNIT_MS,
+})
 
 function withWaitlistSteps(histories: fc.Arbitrary<Action[]>, family: Family): fc.Arbitrary<Action[]> {
   const [name] = NAMES
@@ -35,7 +40,7 @@ function withWaitlistSteps(histories: fc.Arbitrary<Action[]>, family: Family): f
       event: fc.constantFrom('busy', 'busy', 'busy', 'reserved', 'granted', 'left'),
       waitedMs,
     })
-    .map((step): Required<WaitlistUpdate> => ({ op: 'waitlist.update', name, ...termsOf(family), ...step }))
+    .map((step): Complete<WaitlistUpdate> => ({ op: 'waitlist.update', name, ...termsOf(family), ...step }))
   const pause = fc
     .constantFrom(1, 1, 1, 2, 2, WAITLIST_TTL_MS / TIME_UNIT_MS - 1)
     .map((units): Action => ({ op: 'time', ms: units * TIME_UNIT_MS }))
