@@ -2,7 +2,7 @@
  * Entry point of the safety run: workers compete for locks while faults are injected, and the checker then
  * analyses the recorded history. See `--help`. The last line of output counts the passed and failed checks.
  */
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { deploymentsOf, type Deployment } from './runner/deployments.js'
 import { HELP, parseArguments, type RunOptions } from './runner/arguments.js'
 import { runJob } from './runner/jobs.js'
@@ -49,9 +49,11 @@ function writeReport(
   )
   const command = ['npm run test:safety --', ...process.argv.slice(2)].join(' ')
   const date = new Date().toISOString().slice(0, 10)
+  const manifest = readFileSync(new URL('../package.json', import.meta.url), 'utf8')
+  const { version } = JSON.parse(manifest) as { version: string }
   writeFileSync(
     file,
-    renderReport(results, { command, date, knownLimits: renderKnownLimits(limits), unfinished }),
+    renderReport(results, { command, version, date, knownLimits: renderKnownLimits(limits), unfinished }),
   )
 }
 

@@ -9,6 +9,8 @@ import type { HistorySummary } from './history-summary.js'
 /** The inputs of the report other than the deployments' results. */
 export interface ReportInputs {
   readonly command: string
+  /** Holdfast's version. */
+  readonly version: string
   /** The date of the run, such as `2026-01-31`. */
   readonly date: string
   /**
@@ -45,7 +47,7 @@ export function renderReport(results: readonly DeploymentResult[], inputs: Repor
   const blocks = [
     '# Safety report',
     INTRODUCTION,
-    `These are the results of \`${inputs.command}\` on ${inputs.date}, with ${new Intl.ListFormat('en-GB').format([...servers, `Node ${process.versions.node}`])}.`,
+    `These are the results of \`${inputs.command}\` for Holdfast ${inputs.version} on ${inputs.date}, with ${new Intl.ListFormat('en-GB').format([...servers, `Node ${process.versions.node}`])}.`,
     `**Overlaps: ${formatOverlapCounts(results.flatMap(({ overlaps }) => overlaps))}.** ${OVERLAP_DEFINITION}`,
     renderUnfinished(inputs),
     renderChecks(results, inputs),

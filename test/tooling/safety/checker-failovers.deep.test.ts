@@ -275,7 +275,7 @@ test('the safety report lists each cause of overlapping holds with its remedy', 
       { topology: 'single', description: 'one server', ...parts },
       { topology: 'replicas', description: 'a primary and its replicas', ...parts },
     ],
-    { command: 'npm run test:safety', date: '2026-01-31', knownLimits: '' },
+    { command: 'npm run test:safety', version: '1.2.3', date: '2026-01-31', knownLimits: '' },
   )
   expect(page).toContain('(single: 1 overlap, 100 ms; replicas: 1 overlap, 100 ms)')
   expect(page).toContain('`min-replicas-to-write`')

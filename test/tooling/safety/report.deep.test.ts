@@ -23,7 +23,7 @@ const result: DeploymentResult = {
   ...{ topology: 'single', description: 'one server', server: 'Redis 7', findings: [] },
   ...summariseHistory(new Scenario().grant(10, '1.1#1', A).release(20, '1.1#1').history),
 }
-const inputs = { command: 'npm run test:safety', date: '2026-01-31', knownLimits: '' }
+const inputs = { command: 'npm run test:safety', version: '1.2.3', date: '2026-01-31', knownLimits: '' }
 
 test('the summary of a history does not grow with the number of holds', () => {
   const sizeWith = (holds: number): number => {
@@ -32,6 +32,10 @@ test('the summary of a history does not grow with the number of holds', () => {
     return serialize(summariseHistory(scenario.history)).length
   }
   expect(sizeWith(50)).toBe(sizeWith(1))
+})
+
+test('the safety report names the version that it covers', () => {
+  expect(renderReport([result], inputs)).toContain('for Holdfast 1.2.3 on 2026-01-31')
 })
 
 test('the safety report adds up the holds of each topology, and of all databases', () => {
