@@ -19,7 +19,10 @@ export const BINDINGS = {
     contract: { integration: TOPOLOGY_NAMES, full: TOPOLOGY_NAMES, deep: TOPOLOGY_NAMES },
     'red-lock-contract': { integration: ['independent'], full: ['independent'] },
     adapter: { full: ['ioredis6', 'node-redis6', 'glide'], deep: ['ioredis5', 'node-redis5'] },
-    'moving-slot': { full: ['ioredis6', 'node-redis6', 'glide', ...inMatrixRun('ioredis5', 'node-redis5')] },
+    'moving-slot': {
+      full: ['ioredis6', 'node-redis6'],
+      deep: ['glide', ...inMatrixRun('ioredis5', 'node-redis5')],
+    },
     'no-connection': {
       integration: ['ioredis6'],
       full: ['node-redis6', 'glide'],
@@ -29,11 +32,11 @@ export const BINDINGS = {
     starvation: { integration: ['ioredis6'], full: ['ioredis6'] },
   },
   sql: {
-    contract: { full: DATABASES },
+    contract: { full: DATABASES, deep: ['mysql'] },
     'each-client': { deep: inMatrixRun('postgres', 'mariadb') },
-    starvation: { full: ['postgres'], deep: ['mariadb', ...inMatrixRun('mysql')] },
+    starvation: { deep: ['postgres', 'mariadb', ...inMatrixRun('mysql')] },
     standby: { full: ['postgres', 'mariadb'] },
-    batches: { full: DATABASES },
+    batches: MYSQL_IN_DEEP_RUN,
     table: MYSQL_IN_DEEP_RUN,
     costs: { full: ['postgres', 'mariadb'] },
     histories: { full: ['postgres'], deep: ['mariadb'] },

@@ -1,5 +1,6 @@
 import { waitlistSuite } from './waitlist.suite.js'
 
+waitlistSuite({ store: 'postgres', kind: 'lock' })
 waitlistSuite({ store: 'redis', kind: 'fencedLock' })
 waitlistSuite({ store: 'postgres', kind: 'fencedLock' })
 waitlistSuite({ store: 'postgres', kind: 'mutex' })

@@ -1,5 +1,6 @@
 /** Runs fixed seeds of the search. `npm run simulate -- --store STORE --seed N` prints the timeline of one. */
 import { afterAll, expect, test } from 'vitest'
+import type { Run } from '../../contract/bindings.js'
 import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from './deployments.js'
 import { generateScenario } from './generate.js'
@@ -8,20 +9,26 @@ import type { StoreName } from './scenario.js'
 
 const SEED_COUNTS = { memory: 30, redis: 40, postgres: 12, sqlite: 12 }
 const FLEET_SEED_COUNTS = { memory: 0, redis: 8, postgres: 3, sqlite: 0 }
-const QUICK_SEEDS = 10
+/** The gate has this many seeds of each store, and the first fleet. */
+const GATE_SEED_COUNTS = { memory: 10, redis: 10, postgres: 4, sqlite: 4 }
 /** One seed in this many runs twice. */
 const REPLAY_EVERY = 4
 
-/** Declares the seeds that the integration run takes, or the others. That run needs no earlier release. */
-export function declareSeeds(store: StoreName, run: 'quick' | 'full'): void {
-  const isQuick = (seed: number) =>
-    (store === 'memory' || store === 'redis') &&
-    seed <= QUICK_SEEDS &&
-    generateScenario(seed, { store }).processes.every(({ version }) => version === undefined)
-  const seeds = Array.from({ length: SEED_COUNTS[store] }, (_, i) => i + 1).filter(
-    (seed) => isQuick(seed) === (run === 'quick'),
+function runOf(seed: number, store: StoreName): Run {
+  if (seed > GATE_SEED_COUNTS[store]) return 'deep'
+  // The integration run has neither a database nor the earlier releases.
+  if (store === 'postgres' || store === 'sqlite') return 'full'
+  const { processes } = generateScenario(seed, { store })
+  return processes.every(({ version }) => version === undefined) ? 'integration' : 'full'
+}
+
+const seedsUpTo = (length: number): number[] => Array.from({ length }, (_, i) => i + 1)
+
+export function declareSeeds(store: StoreName, run: Run): void {
+  const seeds = seedsUpTo(SEED_COUNTS[store]).filter((seed) => runOf(seed, store) === run)
+  const fleetSeeds = seedsUpTo(FLEET_SEED_COUNTS[store]).filter(
+    (seed) => run === (seed === 1 ? 'full' : 'deep'),
   )
-  const fleetSeeds = Array.from({ length: run === 'full' ? FLEET_SEED_COUNTS[store] : 0 }, (_, i) => i + 1)
   const servers = new Servers()
   afterAll(() => servers[Symbol.asyncDispose]())
   const checkSeed = async (seed: number, fleet: boolean) => {

@@ -1,4 +1,4 @@
 import { declareSeeds } from './seeds.suite.js'
 
-declareSeeds('memory', 'quick')
-declareSeeds('redis', 'quick')
+declareSeeds('memory', 'integration')
+declareSeeds('redis', 'integration')

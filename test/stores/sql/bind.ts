@@ -1,7 +1,7 @@
 /** Declares the SQL entries of test/contract/bindings.ts. */
 import { describe } from 'vitest'
 import { loadSqlDriver } from '../../../src/stores/sql/clients/connect.js'
-import type { Binders } from '../../contract/bindings.js'
+import type { Binders, Run } from '../../contract/bindings.js'
 import { latencyEnvironmentsOn } from '../../contract/latency-environment.js'
 import type { ObjectName } from '../../contract/plan.js'
 import { simulatePostgres, startForSuite } from '../../contract/servers.js'
@@ -54,15 +54,20 @@ function objectsOn(db: keyof typeof DATABASES): readonly ObjectName[] {
   return SQL_OBJECTS.filter((object, i) => object === 'lock' || i % 2 === (db === 'mysql' ? 0 : 1))
 }
 
+/** MySQL is the slowest server, and the gate has its other objects on SQLite, with the same engine. */
+function runOf(object: ObjectName, db: keyof typeof DATABASES): Run {
+  return db === 'mysql' && object !== 'lock' ? 'deep' : 'full'
+}
+
 export const BINDERS: Binders<'sql'> = {
   // SQLite runs the complete suites on the same engine.
-  contract: (db) =>
+  contract: (db, run) =>
     void describe(`on ${DATABASES[db].name} over ${DRIVERS[db]}`, () => {
       const server = contractServer(db)
       declareSqlContracts(() => ({ openPool: () => POOLS[DRIVERS[db]](server().url) }), {
         time: db === 'postgres' ? 'simulated' : 'real',
         sharedPoll: db !== 'postgres',
-        objects: objectsOn(db),
+        objects: objectsOn(db).filter((object) => runOf(object, db) === run),
         depth: 'store',
       })
     }),

@@ -1,3 +1,0 @@
-import { waitlistSuite } from './waitlist.suite.js'
-
-waitlistSuite({ store: 'postgres', kind: 'lock' })

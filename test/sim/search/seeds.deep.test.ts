@@ -1,0 +1,4 @@
+import { declareSeeds } from './seeds.suite.js'
+
+declareSeeds('memory', 'deep')
+declareSeeds('redis', 'deep')

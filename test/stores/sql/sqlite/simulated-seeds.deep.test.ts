@@ -1,0 +1,3 @@
+import { declareSeeds } from '../../../sim/search/seeds.suite.js'
+
+declareSeeds('sqlite', 'deep')
