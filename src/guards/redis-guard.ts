@@ -176,9 +176,17 @@ export class RedisGuard implements AsyncDisposable {
         outcome: 'not-applied',
       })
     const { keys, args: values } = guardAccess.encode(args)
-    return guardAccess.decode(
+    const reply = guardAccess.decode(
       await this.#adapter.run({ script: guardAccess.script, keys, args: values }, passThroughRun(delivery)),
     )
+    // A client that reconnects may resend the command, and the reply says nothing about the first copy.
+    if (reply.outcome === 'stale' && args.step !== 'read' && !delivery.atMostOnce)
+      throw new UnavailableError(
+        'RedisGuard refused a stale token after a reconnect, but an earlier copy of the write may have been applied',
+        undefined,
+        { outcome: 'unknown' },
+      )
+    return reply
   }
 
   /** Waits for the client to connect, so that no command is left in its offline queue after a timeout. */

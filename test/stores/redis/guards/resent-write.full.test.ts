@@ -1,0 +1,55 @@
+/** After a `StaleTokenError`, callers redo their work, so it must mean that nothing was written. */
+import { Redis } from 'ioredis'
+import { expect, onTestFinished, test } from 'vitest'
+import { RedisGuard, type GuardedValue } from '../../../../src/index.js'
+import { startCluster } from '../../../support/cluster.js'
+import { startProxy } from '../../../support/proxy.js'
+import { startRedis } from '../../../support/server.js'
+import { CLUSTER_CLIENTS } from '../cluster/clients.js'
+
+const STALE = { code: 'HOLDFAST_STALE_TOKEN' }
+const UNKNOWN = { code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' }
+
+function guardOn(client: object, destroy: () => void): RedisGuard {
+  const guard = new RedisGuard(client, { commandTimeout: 20_000 })
+  onTestFinished(() => guard.close().then(destroy))
+  return guard
+}
+
+function valueAt(url: string): GuardedValue {
+  const client = new Redis(url).on('error', () => undefined)
+  return guardOn(client, () => client.disconnect()).value('balance')
+}
+
+test.for([
+  ['write', UNKNOWN, 'new'],
+  ['remove', UNKNOWN, null],
+  ['read', STALE, 'old'],
+] as const)('%s() rejects with %o if only its resent copy is refused', async ([method, error, stored]) => {
+  await using server = await startRedis()
+  using proxy = await startProxy({ port: server.port })
+  const value = valueAt(proxy.url)
+  await value.write(1, 'old')
+  let replies = 0
+  const gate = proxy.holdReplies(() => ++replies === 1)
+  const outcome = value[method](1, 'new').catch((reason: unknown) => reason)
+  await gate.caught()
+  expect(await valueAt(server.url).read(2)).toBe(stored)
+  proxy.cutAll()
+  expect(await outcome).toMatchObject(error)
+  await expect(value.write(1, 'later')).rejects.toMatchObject(STALE)
+  await expect(valueAt(server.url).write(1, 'first')).rejects.toMatchObject(STALE)
+})
+
+test("a stale write is reported as stale if it opens the connection to a cluster's node", async () => {
+  await using cluster = await startCluster({ primaries: 2, replicas: 0 })
+  for (const [name, connect] of Object.entries(CLUSTER_CLIENTS)) {
+    const open = () => connect(cluster.port).then((client) => guardOn(client.raw, () => client.destroy()))
+    const [newer, older] = [await open(), await open()]
+    // These keys are on different nodes.
+    for (const key of ['a', 'b']) {
+      await newer.value(key).read(2)
+      await expect.soft(older.value(key).write(1, 'late'), name).rejects.toMatchObject(STALE)
+    }
+  }
+})
