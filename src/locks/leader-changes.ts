@@ -159,6 +159,7 @@ class LeaderObserver {
     try {
       return await fetchCurrentLeader(this.#runtime, this.#target)
     } catch (error) {
+      if (this.#interrupt.fired) return 'unknown'
       if (error instanceof UnavailableError && !isPermanentFailure(error)) return 'unknown'
       throw error
     }

@@ -184,3 +184,13 @@ it('leader.observe() throws the reason of a signal that is already aborted, with
   await expect(leader.observe({ signal: AbortSignal.abort('shutdown') }).next()).rejects.toBe('shutdown')
   expect(engine.requests).toEqual([])
 })
+
+it('leader.observe() throws the reason of its abort, even if the pending query then fails', async () => {
+  const { engine, leader } = election()
+  const controller = new AbortController()
+  engine.interceptor = () => {
+    controller.abort('shutdown')
+    return Promise.reject(new EngineError('closed', { kind: 'refused', outcome: 'not-applied' }))
+  }
+  await expect(leader.observe({ signal: controller.signal }).next()).rejects.toBe('shutdown')
+})
