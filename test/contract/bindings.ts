@@ -32,7 +32,7 @@ export const BINDINGS = {
     starvation: { integration: ['ioredis6'], full: ['ioredis6'] },
   },
   sql: {
-    contract: { full: DATABASES, deep: ['mysql'] },
+    contract: { full: DATABASES, deep: ['mysql', 'mariadb'] },
     'each-client': { deep: inMatrixRun('postgres', 'mariadb') },
     starvation: { deep: ['postgres', 'mariadb', ...inMatrixRun('mysql')] },
     standby: { full: ['postgres', 'mariadb'] },

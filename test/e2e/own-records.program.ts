@@ -1,4 +1,7 @@
-/** Makes every call under a name of its own, and prints those whose name is still in the heap when all leases have ended. */
+/**
+ * Makes every call under a name of its own, and prints those whose name is still in the heap when all leases have ended.
+ * It needs Redis: the SQL stores cache recent rows, and ZooKeeper lacks some of the objects.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'

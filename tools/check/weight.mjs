@@ -48,7 +48,9 @@ const holdfastProgram = (loadKeyword) => `${CPU_CLOCK_SOURCE}
  * @param {string[]} args
  */
 function runAndParseJson(command, args) {
-  return JSON.parse(execFileSync(command, args, { cwd: root, encoding: 'utf8' }))
+  // Parsing a system's certificates triples Node's start-up time, before any measurement begins.
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
+  return JSON.parse(execFileSync(command, args, { cwd: root, env, encoding: 'utf8' }))
 }
 
 /** @param {number[]} values */

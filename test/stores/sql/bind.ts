@@ -54,9 +54,9 @@ function objectsOn(db: keyof typeof DATABASES): readonly ObjectName[] {
   return SQL_OBJECTS.filter((object, i) => object === 'lock' || i % 2 === (db === 'mysql' ? 0 : 1))
 }
 
-/** MySQL is the slowest server, and the gate has its other objects on SQLite, with the same engine. */
+/** MySQL and MariaDB run on real time. The gate has their other objects on SQLite, with the same engine. */
 function runOf(object: ObjectName, db: keyof typeof DATABASES): Run {
-  return db === 'mysql' && object !== 'lock' ? 'deep' : 'full'
+  return db === 'postgres' || object === 'lock' || object === 'semaphore' ? 'full' : 'deep'
 }
 
 export const BINDERS: Binders<'sql'> = {
