@@ -7,6 +7,8 @@ import { createHoldfast, LeaseLostError } from 'holdfast'
 const pool = new pg.Pool({
   connectionString: process.env['DATABASE_URL'] ?? 'postgres://postgres@127.0.0.1:5432/postgres',
 })
+// Without these listeners, pg crashes the process when a connection breaks.
+pool.on('error', console.error).on('connect', (client) => client.on('error', console.error))
 const holdfast = createHoldfast(pool)
 
 async function transfer(amount: number, pauseMs: number): Promise<'done' | 'refused'> {
@@ -27,7 +29,7 @@ async function transfer(amount: number, pauseMs: number): Promise<'done' | 'refu
     })
     return 'done'
   } catch (error) {
-    await client.query('ROLLBACK')
+    await client.query('ROLLBACK').catch(console.error)
     if (error instanceof LeaseLostError) return 'refused'
     throw error
   } finally {
