@@ -24,9 +24,13 @@ export class ChangeBuffer {
     return this.#queue.length
   }
 
+  get isFull(): boolean {
+    return this.#queue.length >= this.#maxSize
+  }
+
   push(pendingChange: PendingChange): void {
     const { change } = pendingChange
-    const replacedIndex = this.#queue.length < this.#maxSize ? -1 : this.#lastIndexOf(change.key)
+    const replacedIndex = this.isFull ? this.#lastIndexOf(change.key) : -1
     const replacedEntry = this.#queue[replacedIndex]
     if (replacedEntry === undefined) {
       this.#queue.push(pendingChange)

@@ -41,6 +41,10 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
     return this.#pendingNextCalls.length > 0
   }
 
+  get isFull(): boolean {
+    return this.#buffer.isFull
+  }
+
   push(change: Change): void {
     const nextCall = this.#pendingNextCalls.shift()
     if (nextCall === undefined) {
