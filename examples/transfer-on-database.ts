@@ -8,7 +8,8 @@ const pool = new pg.Pool({
   connectionString: process.env['DATABASE_URL'] ?? 'postgres://postgres@127.0.0.1:5432/postgres',
 })
 // Without these listeners, pg crashes the process when a connection breaks.
-pool.on('error', console.error).on('connect', (client) => client.on('error', console.error))
+const logError = (error: Error): void => console.error(error.message)
+pool.on('error', logError).on('connect', (client) => client.on('error', logError))
 const holdfast = createHoldfast(pool)
 
 async function transfer(amount: number, pauseMs: number): Promise<'done' | 'refused'> {
