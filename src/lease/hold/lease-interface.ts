@@ -118,7 +118,7 @@ interface LeaseAdditions {
    *   try {
    *     await lease.confirm(query)
    *   } catch (error) {
-   *     await query('ROLLBACK', [])
+   *     await query('ROLLBACK', []).then(undefined, console.error)
    *     throw error
    *   }
    *   await query('COMMIT', [])
