@@ -9,7 +9,6 @@ export const EDITS: Readonly<Record<string, readonly (readonly [from: string, to
   [`${LATEST_RELEASE} contract/zookeeper-contracts.ts`]: [
     ["time: 'real',", "time: 'real', timedTests: false,"],
   ],
-  [`${LATEST_RELEASE} e2e/cli/flock.deep.test.ts`]: [['semaphore set <name>', 'semaphore set NAME']],
   [`${LATEST_RELEASE} e2e/cli/stores.deep.test.ts`]: [
     ["import { root } from '../package/consumer.js'", 'const root = process.cwd()'],
   ],
