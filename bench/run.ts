@@ -17,8 +17,8 @@ const USAGE = `usage: npm run bench -- [case …] [options]
 ${CASES.map(({ name, title }) => `  ${name.padEnd(17)}${title}`).join('\n')}
 
   --workload TEXT  run only the tables whose title contains TEXT, such as "Redis, 16 busy"; can be repeated
-  --publish        replace the measured tables in bench/results/, and generate docs/benchmarks.md
-  --report         do not measure; only generate docs/benchmarks.md
+  --publish        replace the measured tables in bench/results/, and generate docs/design/benchmarks.md
+  --report         do not measure; only generate docs/design/benchmarks.md
 
 These options cannot be combined with --publish:
 

@@ -1,4 +1,4 @@
-# Alerts for Prometheus on the metrics of Holdfast. docs/metrics.md says what each means and what to do.
+# Alerts for Prometheus on the metrics of Holdfast. docs/reference/metrics.md says what each means and what to do.
 # Thresholds fit the usual settings (lockWatchdogTimeout 30 s); change them with yours.
 groups:
   - name: holdfast

@@ -41,9 +41,9 @@ export function llmsIndex() {
     [
       '- [API reference](api/holdfast/index.md)',
       '- [Examples](examples/index.md)',
-      '- [Benchmarks](docs/benchmarks.md)',
-      '- [Architecture](docs/architecture.md)',
-      '- [The Redis protocol](docs/protocol.md)',
+      '- [Benchmarks](docs/design/benchmarks.md)',
+      '- [Architecture](docs/design/architecture.md)',
+      '- [The Redis protocol](docs/design/protocol.md)',
     ].join('\n'),
   ]
   return `${paragraphs.join('\n\n')}\n`

@@ -10,10 +10,10 @@ export const pagesFolder = join(import.meta.dirname, 'build/pages')
 
 /** The repository's pages that the manual names without a link, because the package does not contain them. */
 export const PROJECT_PAGES = [
-  { text: 'Benchmarks', path: 'docs/benchmarks.md' },
+  { text: 'Benchmarks', path: 'docs/design/benchmarks.md' },
   { text: 'The last safety run', path: 'safety/report.md' },
-  { text: 'Architecture', path: 'docs/architecture.md' },
-  { text: 'The Redis protocol', path: 'docs/protocol.md' },
+  { text: 'Architecture', path: 'docs/design/architecture.md' },
+  { text: 'The Redis protocol', path: 'docs/design/protocol.md' },
   { text: 'Contributing', path: 'CONTRIBUTING.md' },
   { text: 'Changelog', path: 'CHANGELOG.md' },
 ]

@@ -14,7 +14,7 @@ import { sqlite } from './sqlite.js'
 import { traffic } from './traffic.js'
 import { zookeeper } from './zookeeper.js'
 
-/** In the order of docs/benchmarks.md. */
+/** In the order of docs/design/benchmarks.md. */
 export const CASES: readonly Case[] = [
   service,
   sequential,

@@ -19,7 +19,7 @@ export interface BenchContext {
   readonly showProgress: (message: string) => void
 }
 
-/** A section of docs/benchmarks.md. */
+/** A section of docs/design/benchmarks.md. */
 export interface Case {
   readonly name: string
   readonly title: string

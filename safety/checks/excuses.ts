@@ -1,7 +1,7 @@
 /**
  * Computes excuses. An excuse is a time span in which a holder may wrongly believe that it has a lock,
  * because an injected fault destroyed the lock's data. The span starts when the key can first be missing, and
- * ends when the holder must have noticed. `docs/guarantees.md` states the same limits for users.
+ * ends when the holder must have noticed. `docs/reference/guarantees.md` states the same limits for users.
  */
 import { confirmationOf } from './confirmations.js'
 import { addRunningTime, intersects, type Span } from '../history/intervals.js'

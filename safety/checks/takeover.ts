@@ -3,7 +3,7 @@ import type { Finding } from './findings.js'
 import { believedHeldSpan, type Attempt, type History, type Hold } from '../history/history.js'
 import { intersects, isLongStall, lengthOutside, type Span } from '../history/intervals.js'
 
-/** The bound that docs/sqlite.md gives. */
+/** The bound that docs/stores/sqlite.md gives. */
 const MAX_TAKEOVER_MS = 250
 
 /**

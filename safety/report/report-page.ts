@@ -39,7 +39,7 @@ const INTRODUCTION = `Worker processes compete for every kind of lock while faul
 
 const OVERLAP_DEFINITION = `An overlap is a span with two holders, too many permits or a
 latch that opened early. It is explained if an injected fault had removed that key or lost a write to it, within
-[the documented limits](../docs/guarantees.md#what-happens-when-something-goes-wrong). Explained overlaps fail no check.`
+[the documented limits](../docs/reference/guarantees.md#what-happens-when-something-goes-wrong). Explained overlaps fail no check.`
 
 /** Returns the report as Markdown. */
 export function renderReport(results: readonly DeploymentResult[], inputs: ReportInputs): string {

@@ -2,7 +2,7 @@
 
 /** For a remedy that moves the locks to another server, table, file or path. */
 export const MOVE_ADVICE =
-  'Before you move locks, stop all programs that use them: see "Applying a fix" in docs/doctor.md.'
+  'Before you move locks, stop all programs that use them: see "Applying a fix" in docs/reference/doctor.md.'
 
 /** For a remedy that changes a Redis user. */
 export const KEEP_ACL_ADVICE = 'Do so on every server, and in its configuration, or a restart undoes it.'

@@ -1,7 +1,7 @@
-/** Parses the ACL rules out of docs/redis-security.md. */
+/** Parses the ACL rules out of docs/stores/redis-security.md. */
 import { readFileSync } from 'node:fs'
 
-const page = readFileSync(new URL('../../docs/redis-security.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../docs/stores/redis-security.md', import.meta.url), 'utf8')
 const [, block = ''] = /^## ACL rules\n.*?^```\n(.*?)^```/ms.exec(page) ?? []
 
 /** Maps the label of each line to its rules. An indented line continues the previous one. */
@@ -13,7 +13,7 @@ const lines = new Map(
 
 function rulesOf(name: string): readonly string[] {
   const line = lines.get(name)
-  if (line === undefined) throw new Error(`docs/redis-security.md has no rules for ${name}`)
+  if (line === undefined) throw new Error(`docs/stores/redis-security.md has no rules for ${name}`)
   const [, other] = /^as (\w+)/.exec(line) ?? []
   return [...(other === undefined ? [] : rulesOf(other)), ...(line.match(/[+~&]\S+/g) ?? [])]
 }

@@ -1,4 +1,4 @@
-/** Builds the ACL rules of docs/redis-security.md. `test/stores/redis/doctor/acl-rules.test.ts` checks the page against the same table. */
+/** Builds the ACL rules of docs/stores/redis-security.md. `test/stores/redis/doctor/acl-rules.test.ts` checks the page against the same table. */
 import type { ObjectKind } from '../../src/engine/facts.js'
 import { ACL_REQUIREMENTS } from '../../src/stores/redis/doctor/requirements.js'
 

@@ -95,7 +95,7 @@ function findDeadMentions(file) {
 
 const files = filesUnder('.')
 const pages = files.filter((file) => file.endsWith('.md'))
-const docs = pages.filter((page) => dirname(page) === 'docs')
+const docs = pages.filter((page) => /^docs\b/.test(page))
 const sources = files.filter((file) => /^(src|cli|examples|observability)\b/.test(file))
 const problems = [
   ...findLengthProblems(),

@@ -43,7 +43,7 @@ const MAX_RECORD_CHARS = 65_536
 const MAX_PID = 2 ** 31 - 1
 
 /**
- * Serializes a presence record in the format of docs/protocol.md. `more` is the number of held or awaited
+ * Serializes a presence record in the format of docs/design/protocol.md. `more` is the number of held or awaited
  * locks that the caller has already omitted from the lists.
  */
 export function serializePresence({

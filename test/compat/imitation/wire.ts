@@ -1,5 +1,5 @@
 /**
- * Helpers shared by the imitations of Redisson. This folder is written only from docs/protocol.md and
+ * Helpers shared by the imitations of Redisson. This folder is written only from docs/design/protocol.md and
  * docs/design/redis.md. To remain an independent check, it must never use the library's scripts or key names.
  */
 import type { Raw } from '../../support/raw.js'

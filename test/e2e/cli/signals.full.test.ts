@@ -1,4 +1,4 @@
-/** Checks every cell of the signal table in docs/cli-processes.md, as an ordinary process and as PID 1. */
+/** Checks every cell of the signal table in docs/reference/cli-processes.md, as an ordinary process and as PID 1. */
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync, readlinkSync } from 'node:fs'
@@ -16,7 +16,7 @@ import {
   type RunningProcess,
 } from './shell.js'
 
-const page = readFileSync(new URL('../../../docs/cli-processes.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/reference/cli-processes.md', import.meta.url), 'utf8')
 const [heads = [], , ...allRows] = (/## Signals\n\n((?:\|.*\n)+)/.exec(page)?.[1] ?? '')
   .trim()
   .split('\n')

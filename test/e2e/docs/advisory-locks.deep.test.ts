@@ -1,4 +1,4 @@
-/** Runs the code of docs/advisory-locks.md, as written, on PostgreSQL. */
+/** Runs the code of docs/recipes/advisory-locks.md, as written, on PostgreSQL. */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { runInThisContext } from 'node:vm'
@@ -9,7 +9,7 @@ import { connect, isHoldfastError, type Holdfast } from '../../../src/index.js'
 import { startPostgres } from '../../support/databases/postgres.js'
 import { eventuallySlow } from '../../support/eventually.js'
 
-const page = readFileSync(new URL('../../../docs/advisory-locks.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/recipes/advisory-locks.md', import.meta.url), 'utf8')
 const [session = '', transaction = '', leader = ''] = [...page.matchAll(/```ts\n([^]*?)```/g)].map(
   ([, code = '']) => transformSync(code, { loader: 'ts' }).code,
 )

@@ -1,21 +1,24 @@
-/** Checks that docs/architecture.md mentions every main source folder, and names only files that exist. */
+/** Checks that docs/design/architecture.md mentions every main source folder, and names only files that exist. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
-const page = readFileSync(`${root}/docs/architecture.md`, 'utf8')
+const page = readFileSync(`${root}/docs/design/architecture.md`, 'utf8')
 
 const foldersIn = (path: string): string[] =>
   readdirSync(`${root}/${path}`, { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => name)
 
-test.each(['src', 'src/lease', 'src/engine'])('docs/architecture.md mentions every folder in %s', (path) => {
-  expect(foldersIn(path).filter((name) => !new RegExp(`\\b${name}\\b`).test(page))).toEqual([])
-})
+test.each(['src', 'src/lease', 'src/engine'])(
+  'docs/design/architecture.md mentions every folder in %s',
+  (path) => {
+    expect(foldersIn(path).filter((name) => !new RegExp(`\\b${name}\\b`).test(page))).toEqual([])
+  },
+)
 
-test('every file named in docs/architecture.md exists', () => {
+test('every file named in docs/design/architecture.md exists', () => {
   const files = ['src', 'tools', 'test', 'safety'].flatMap((top) =>
     readdirSync(`${root}/${top}`, { recursive: true, encoding: 'utf8' }).map(
       (path) => `/${top}/${path.replaceAll('\\', '/')}`,

@@ -1,4 +1,4 @@
-/** Replaces two processes of the Express recipe in docs/frameworks.md, under requests and in the middle of a job. */
+/** Replaces two processes of the Express recipe in docs/recipes/frameworks.md, under requests and in the middle of a job. */
 import { fork, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -12,7 +12,7 @@ import { startRedis } from '../../support/server.js'
 import { TS_LOADER } from '../../support/ts-loader.js'
 
 const SLOW_MS = 120_000
-const page = readFileSync(new URL('../../../docs/frameworks.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/recipes/frameworks.md', import.meta.url), 'utf8')
 const [, recipe = ''] = /```js\n([^]*?)```/.exec(page) ?? []
 
 class Deployment {

@@ -1,4 +1,4 @@
-/** Checks docs/metrics.md against the event types in src/diagnostics.ts. */
+/** Checks docs/reference/metrics.md against the event types in src/diagnostics.ts. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 
@@ -20,9 +20,11 @@ const events = [...source.matchAll(/^ {2}'(holdfast:[\w:]+)': (\w+)$/gm)].map(
   ([, channel = '', type = '']) => ({ channel, type, fields: fieldsOf(type) }),
 )
 
-test('docs/metrics.md lists every event with its type and fields', () => {
+test('docs/reference/metrics.md lists every event with its type and fields', () => {
   expect(events.length).toBeGreaterThan(10)
-  const rows = [...read('docs/metrics.md').matchAll(/^\| `(holdfast:[^`]+)`.*\| `(\w+)` +\| (.*?) +\|$/gm)]
+  const rows = [
+    ...read('docs/reference/metrics.md').matchAll(/^\| `(holdfast:[^`]+)`.*\| `(\w+)` +\| (.*?) +\|$/gm),
+  ]
   const listed = rows.map(([, channel = '', type = '', fields = '']) => ({
     channel,
     type,
@@ -31,8 +33,8 @@ test('docs/metrics.md lists every event with its type and fields', () => {
   expect(listed).toEqual(events)
 })
 
-test('docs/metrics.md lists every kind of diagnosis', () => {
+test('docs/reference/metrics.md lists every kind of diagnosis', () => {
   const [, union = ''] = /readonly kind:\n((?: +\| '.*'\n)+)/.exec(source) ?? []
-  const [, section = ''] = read('docs/metrics.md').split('### Diagnoses')
+  const [, section = ''] = read('docs/reference/metrics.md').split('### Diagnoses')
   expect(section.match(/(?<=^\| `)[\w-]+/gm) ?? []).toEqual(union.match(/[\w-]+/g))
 })

@@ -1,4 +1,4 @@
-/** Runs the Express recipes of docs/frameworks.md, as written, in a real application. */
+/** Runs the Express recipes of docs/recipes/frameworks.md, as written, in a real application. */
 import { EventEmitter, once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
@@ -11,7 +11,7 @@ import { ClosedError, connect, isHoldfastError, ManualClock, type Holdfast } fro
 import { Gate } from '../../contract/concurrency.js'
 import { eventually } from '../../support/eventually.js'
 
-const page = readFileSync(new URL('../../../docs/frameworks.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/recipes/frameworks.md', import.meta.url), 'utf8')
 const [program = '', wrapper = ''] = [...page.matchAll(/```js\n([^]*?)```/g)].map(([, code]) => code)
 // The second recipe adds a route to the first, before its error handler.
 const source = program.replaceAll(/^import .*/gm, '').replace('// Register this', `${wrapper}//`)

@@ -1,4 +1,4 @@
-/** Checks that the recipe of docs/oauth-tokens.md keeps its tokens out of errors and events. */
+/** Checks that the recipe of docs/recipes/oauth-tokens.md keeps its tokens out of errors and events. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { readFileSync } from 'node:fs'
 import { inspect } from 'node:util'
@@ -7,7 +7,7 @@ import { transformSync } from 'esbuild'
 import { expect, onTestFinished, test } from 'vitest'
 import { connect, ManualClock } from '../../../src/index.js'
 
-const page = readFileSync(new URL('../../../docs/oauth-tokens.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/recipes/oauth-tokens.md', import.meta.url), 'utf8')
 const [, recipe = ''] = /```ts\n(.*?)```/s.exec(page) ?? []
 const { code } = transformSync(recipe.replace('export ', ''), { loader: 'ts' })
 

@@ -17,7 +17,7 @@ export interface Bundler {
   bundle(job: Job): Promise<void>
 }
 
-/** The banner that docs/clients.md gives. */
+/** The banner that docs/stores/clients.md gives. */
 const REQUIRE = "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);"
 
 function esbuildAs(format: 'cjs' | 'esm'): Bundler {

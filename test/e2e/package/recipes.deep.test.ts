@@ -137,7 +137,9 @@ test('each recipe compiles by itself in strict TypeScript', () => {
 })
 
 test('two webhook events fulfil their order once if the lock is named after the order', async () => {
-  expect(readFileSync(join(root, 'docs/webhooks.md'), 'utf8')).toMatch(/name\s+the\s+lock[^.]*the\s+order/)
+  expect(readFileSync(join(root, 'docs/recipes/webhooks.md'), 'utf8')).toMatch(
+    /name\s+the\s+lock[^.]*the\s+order/,
+  )
   // The page asks for these two changes.
   const source = codeOf('webhooks')
     .replace('lock:webhook:${eventId}', 'lock:webhook:order')

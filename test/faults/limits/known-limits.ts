@@ -1,6 +1,6 @@
 /**
  * Demonstrations of the failures that no lock on Redis can survive, and of the remedy for each.
- * `docs/known-limits.md` lists them for users.
+ * `docs/reference/known-limits.md` lists them for users.
  */
 import type { Lease, ReplicationOptions } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'

@@ -11,7 +11,7 @@ export interface LimitResult {
 }
 
 const INTRODUCTION =
-  'Each [known limit of Redis](../docs/known-limits.md#redis) was tried without a remedy, and then with each remedy.'
+  'Each [known limit of Redis](../docs/reference/known-limits.md#redis) was tried without a remedy, and then with each remedy.'
 
 /** Returns Markdown that lists the unexpected results, or an empty string if no limit was tried. */
 export function renderKnownLimits(results: readonly LimitResult[]): string {

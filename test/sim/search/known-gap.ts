@@ -1,5 +1,5 @@
 /**
- * Recognizes the two ways in which a user's node-redis 5.9 client stops for good after a reset: see docs/client-limits.md.
+ * Recognizes the two ways in which a user's node-redis 5.9 client stops for good after a reset: see docs/stores/client-limits.md.
  *
  * Only these causes count, and they excuse no violation. The process is killed, as its operator would have to do, and all
  * checks go on as after any other kill.

@@ -1,4 +1,4 @@
-/** Runs the Nest recipe of docs/frameworks.md, as written, in an application with MikroORM on PostgreSQL. */
+/** Runs the Nest recipe of docs/recipes/frameworks.md, as written, in an application with MikroORM on PostgreSQL. */
 import { beforeAll, expect, test } from 'vitest'
 import { connect, type Holdfast } from '../../../../src/index.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
@@ -95,7 +95,7 @@ beforeAll(async () => {
   return () => app.remove()
 }, SETUP_TIMEOUT_MS)
 beforeAll(async () => {
-  const guide = filesOf('docs/frameworks.md', /\.(module|controller)\.ts$/)
+  const guide = filesOf('docs/recipes/frameworks.md', /\.(module|controller)\.ts$/)
   for (const [file, code] of Object.entries({ ...guide, ...OWN_FILES })) app.write(file, code)
   await app.run(['../node_modules/typescript/bin/tsc'])
   const postgres = await startPostgres({ fast: true })

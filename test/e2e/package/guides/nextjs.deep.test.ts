@@ -1,4 +1,4 @@
-/** Runs the recipes of docs/fullstack.md for Next.js and Hono, as written, with their locks in PostgreSQL. */
+/** Runs the recipes of docs/recipes/fullstack.md for Next.js and Hono, as written, with their locks in PostgreSQL. */
 import { once } from 'node:events'
 import { createServer, type ServerResponse } from 'node:http'
 import { join } from 'node:path'
@@ -15,7 +15,7 @@ import { Application, filesOf, SETUP_TIMEOUT_MS, type Program } from './applicat
 const NEXT = '../node_modules/next/dist/bin/next'
 const SLOW_MS = 120_000
 
-const GUIDE = filesOf('docs/fullstack.md', /^(lib|app|hono)\b/)
+const GUIDE = filesOf('docs/recipes/fullstack.md', /^(lib|app|hono)\b/)
 
 /** What the guide leaves to its reader. Each function of the shop is a request that a test answers. */
 const OWN_FILES = {

@@ -1,4 +1,4 @@
-/** Runs the code of docs/orms.md, as written, with each ORM. The programs in orms/ call it, and print what happened. */
+/** Runs the code of docs/recipes/orms.md, as written, with each ORM. The programs in orms/ call it, and print what happened. */
 import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
@@ -13,9 +13,9 @@ import { Application, codeBlocksOf, SETUP_TIMEOUT_MS } from './application.js'
 type Dialect = 'postgres' | 'mysql'
 
 // TypeORM and Sequelize are not installed, and the page does not call them tested.
-const blocks = codeBlocksOf('docs/orms.md').filter((code) => !/from '(typeorm|sequelize)'/.test(code))
+const blocks = codeBlocksOf('docs/recipes/orms.md').filter((code) => !/from '(typeorm|sequelize)'/.test(code))
 const [deposit, prisma, drizzle, kysely, knex, mikro, fenced = '', ...others] = blocks
-const [recipe = '', script = '', migrate = ''] = codeBlocksOf('docs/migrations.md')
+const [recipe = '', script = '', migrate = ''] = codeBlocksOf('docs/recipes/migrations.md')
 const IMPORTS = `
   import { accounts, db, knex, kysely, prisma } from './database.mjs'
   import { Account, computeInterest, holdfast } from './shared.mjs'`
@@ -152,7 +152,7 @@ describe.each(['postgres', 'mysql'] as const)('with the dialect %s', (dialect) =
       await MYSQL_CLIENTS.mysql2(env.DATABASE_URL, 'DROP TABLE orders')
       await expect(app.run(['replica.ts'], env)).rejects.toThrow('Migration table is already locked')
 
-      const page = readFileSync(join(root, 'docs/migrations.md'), 'utf8')
+      const page = readFileSync(join(root, 'docs/recipes/migrations.md'), 'utf8')
       for (const [, command = ''] of page.matchAll(/run\s+`knex (\S+)`/g))
         await app.run(['../node_modules/knex/bin/cli.js', command], env)
       await app.run(['replica.ts'], env)
@@ -199,7 +199,7 @@ describe.each(['postgres', 'mysql'] as const)('with the dialect %s', (dialect) =
   })
 
   test("MikroORM drops the lock table in a schema of its own, unless it has the page's setting", async () => {
-    const page = readFileSync(join(root, 'docs/orms.md'), 'utf8')
+    const page = readFileSync(join(root, 'docs/recipes/orms.md'), 'utf8')
     const [, option = '', schema] = /`schemaGenerator: \{ (\w+): \['(\w+)'\] \}`/.exec(page) ?? []
     const update = (database: string, setting: object) =>
       runOnEmptyDatabase(database, ['mikro-migrate.mjs', JSON.stringify(setting)])

@@ -21,7 +21,7 @@ test('docs/design/doctor.md lists exactly the finding codes, each with a severit
   }
 })
 
-test('docs/doctor.md lists exactly the options that doctor() accepts', () => {
+test('docs/reference/doctor.md lists exactly the options that doctor() accepts', () => {
   let message = ''
   try {
     resolveDoctorOptions({ nothing: 1 } as object)

@@ -17,7 +17,7 @@ for (const waitPoint of ['AFTER_COMMIT', 'AFTER_SYNC'] as const)
   })
 
 test('a primary that is demoted as the manual says grants no lock after a restart, until it is promoted', async () => {
-  const page = readFileSync(new URL('../../../../docs/database-failover.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../../../docs/stores/database-failover.md', import.meta.url), 'utf8')
   const [, setting = ''] = /set\s+MySQL's\s+`(\w+)`/.exec(page) ?? []
   const settings: Record<string, string> = {}
   await using server = await startMysql({ fast: true, settings })

@@ -1,4 +1,4 @@
-// Runs the code of docs/migrations.md three times at once, as replicas would, and prints the tables that they made.
+// Runs the code of docs/recipes/migrations.md three times at once, as replicas would, and prints the tables that they made.
 import { pool } from './database.mjs'
 
 await Promise.all([1, 2, 3].map((replica) => import(`./migrate.ts?${replica}`)))

@@ -1,4 +1,4 @@
-// Kysely's migrator for docs/orms.md.
+// Kysely's migrator for docs/recipes/orms.md.
 import { sql } from 'kysely'
 import { Migrator } from 'kysely/migration'
 import { kysely } from './database.mjs'

@@ -1,4 +1,4 @@
-// The variables that docs/orms.md leaves to its reader, on MariaDB.
+// The variables that docs/recipes/orms.md leaves to its reader, on MariaDB.
 import { MikroORM } from '@mikro-orm/mariadb'
 import { PrismaMariaDb } from '@prisma/adapter-mariadb'
 import { int, mysqlTable } from 'drizzle-orm/mysql-core'

@@ -1,4 +1,4 @@
-// The variables that docs/orms.md leaves to its reader, on PostgreSQL.
+// The variables that docs/recipes/orms.md leaves to its reader, on PostgreSQL.
 import { MikroORM } from '@mikro-orm/postgresql'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { drizzle } from 'drizzle-orm/node-postgres'

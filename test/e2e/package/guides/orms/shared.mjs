@@ -1,4 +1,4 @@
-// The variables of docs/orms.md that are the same on every database.
+// The variables of docs/recipes/orms.md that are the same on every database.
 import { defineEntity, p } from '@mikro-orm/core'
 import { connect } from 'holdfast'
 

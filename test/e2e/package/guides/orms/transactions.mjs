@@ -1,4 +1,4 @@
-// Runs the transactions of docs/orms.md, and prints what happened as JSON.
+// Runs the transactions of docs/recipes/orms.md, and prints what happened as JSON.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SqlGuard } from 'holdfast'
 import { db, em, knex, kysely, prisma } from './database.mjs'
