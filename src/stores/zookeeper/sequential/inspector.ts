@@ -99,7 +99,7 @@ export class QueueInspector {
     if (token >= minimumToken) return token
     throw new EngineError(
       `the fencing tokens of '${name}' are ZooKeeper transaction ids (currently ${String(token)}), ` +
-        `which cannot be raised to ${String(minimumToken)}. Stop all holders and lower the guards' floors instead: see docs/fencing.md in the holdfast package`,
+        `which cannot be raised to ${String(minimumToken)}. Stop all holders and lower the guards' floors instead: see docs/reference/tokens.md in the holdfast package`,
       { kind: 'refused', outcome: 'not-applied' },
     )
   }
