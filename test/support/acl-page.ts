@@ -1,8 +1,7 @@
 /** Parses the ACL rules out of docs/stores/redis-security.md. */
-import { readFileSync } from 'node:fs'
+import { readPage } from './manual.js'
 
-const page = readFileSync(new URL('../../docs/stores/redis-security.md', import.meta.url), 'utf8')
-const [, block = ''] = /^## ACL rules\n.*?^```\n(.*?)^```/ms.exec(page) ?? []
+const block = readPage('docs/stores/redis-security.md').section('ACL rules').block('every user')
 
 /** Maps the label of each line to its rules. An indented line continues the previous one. */
 const lines = new Map(

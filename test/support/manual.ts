@@ -21,8 +21,10 @@ export interface Passage {
   block(containing: string): string
   /** The code of every block in a language, which is `''` for a plain block. */
   blocks(language: string): readonly [string, ...string[]]
-  /** The cells of the first table that contains the text, without its header. */
-  table(containing: string): readonly (readonly string[])[]
+  /** The cells of the rows of every table, without the headers. */
+  rows(): readonly (readonly string[])[]
+  /** The cells of the first table row whose first cell contains the text. */
+  row(containing: string): readonly string[]
   /** The first match of a pattern, or its first group. Use it for a command or a name, never for prose. */
   find(pattern: RegExp): string
 }
@@ -53,6 +55,7 @@ function passage(place: string, text: string): Passage {
     if (found === undefined) throw new Error(`${place} has no ${what}`)
     return found
   }
+  const rows = () => required(text.match(TABLE_BODY)?.join(''), 'table').trimEnd().split('\n').map(cellsOf)
   return {
     text,
     section: (heading) =>
@@ -67,9 +70,10 @@ function passage(place: string, text: string): Passage {
       )
       return [required(first, `${language || 'plain'} code block`), ...rest]
     },
-    table(containing) {
-      const table = text.match(TABLE_BODY)?.find((body) => body.includes(containing))
-      return required(table, `table that contains "${containing}"`).trimEnd().split('\n').map(cellsOf)
+    rows,
+    row(containing) {
+      const row = rows().find(([first]) => first?.includes(containing))
+      return required(row, `table row for "${containing}"`)
     },
     find(pattern) {
       const match = pattern.exec(text)

@@ -6,6 +6,7 @@ import { createServer, type AddressInfo } from 'node:net'
 import { constants } from 'node:os'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { eventually } from '../../support/eventually.js'
+import { readPage } from '../../support/manual.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import {
   startHoldfast,
@@ -16,12 +17,9 @@ import {
   type RunningProcess,
 } from './shell.js'
 
-const page = readFileSync(new URL('../../../docs/reference/cli-processes.md', import.meta.url), 'utf8')
-const [heads = [], , ...allRows] = (/## Signals\n\n((?:\|.*\n)+)/.exec(page)?.[1] ?? '')
-  .trim()
-  .split('\n')
-  .map((line) => line.split(/ *\| */).slice(1, -1))
-const rows = allRows.slice(0, -1)
+const section = readPage('docs/reference/cli-processes.md').section('Signals')
+const heads = section.find(/^\| (signal .*)/m).split(/ *\| */)
+const rows = section.rows().slice(0, -1)
 /** A real-time signal that represents the table's last row, "any other". Node cannot handle it. */
 const REAL_TIME = 40
 

@@ -1,6 +1,5 @@
 /** Runs the code of docs/recipes/advisory-locks.md, as written, on PostgreSQL. */
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { runInThisContext } from 'node:vm'
 import { transformSync } from 'esbuild'
 import pg from 'pg'
@@ -8,11 +7,13 @@ import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { connect, isHoldfastError, type Holdfast } from '../../../src/index.js'
 import { startPostgres } from '../../support/databases/postgres.js'
 import { eventuallySlow } from '../../support/eventually.js'
+import { readPage } from '../../support/manual.js'
 
-const page = readFileSync(new URL('../../../docs/recipes/advisory-locks.md', import.meta.url), 'utf8')
-const [session = '', transaction = '', leader = ''] = [...page.matchAll(/```ts\n([^]*?)```/g)].map(
-  ([, code = '']) => transformSync(code, { loader: 'ts' }).code,
-)
+const page = readPage('docs/recipes/advisory-locks.md')
+const compile = (containing: string): string => transformSync(page.block(containing), { loader: 'ts' }).code
+const session = compile(".lock('report')")
+const transaction = compile('function removeAdmin')
+const leader = compile('.leader(')
 
 function run(code: string, scope: object): Promise<unknown> {
   const source = `async ({ ${Object.keys(scope).join()} }) => {${code}}`

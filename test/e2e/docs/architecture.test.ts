@@ -1,10 +1,11 @@
 /** Checks that docs/design/architecture.md mentions every main source folder, and names only files that exist. */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
+import { readPage } from '../../support/manual.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
-const page = readFileSync(`${root}/docs/design/architecture.md`, 'utf8')
+const page = readPage('docs/design/architecture.md').text
 
 const foldersIn = (path: string): string[] =>
   readdirSync(`${root}/${path}`, { withFileTypes: true })

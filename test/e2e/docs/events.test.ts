@@ -1,9 +1,10 @@
 /** Checks docs/reference/metrics.md against the event types in src/diagnostics.ts. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { readPage } from '../../support/manual.js'
 
-const read = (file: string): string => readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8')
-const source = read('src/diagnostics.ts')
+const page = readPage('docs/reference/metrics.md')
+const source = readFileSync(new URL('../../../src/diagnostics.ts', import.meta.url), 'utf8')
 
 /** Returns the fields of an exported type, inherited fields first. */
 function fieldsOf(type: string): readonly string[] {
@@ -22,19 +23,16 @@ const events = [...source.matchAll(/^ {2}'(holdfast:[\w:]+)': (\w+)$/gm)].map(
 
 test('docs/reference/metrics.md lists every event with its type and fields', () => {
   expect(events.length).toBeGreaterThan(10)
-  const rows = [
-    ...read('docs/reference/metrics.md').matchAll(/^\| `(holdfast:[^`]+)`.*\| `(\w+)` +\| (.*?) +\|$/gm),
-  ]
-  const listed = rows.map(([, channel = '', type = '', fields = '']) => ({
-    channel,
-    type,
-    fields: fields.split(', ').map((field) => field.replaceAll('`', '')),
-  }))
+  const listed = page
+    .rows()
+    .map((row) => row.map((cell) => cell.replaceAll('`', '')))
+    .filter(([channel]) => channel?.startsWith('holdfast:'))
+    .map(([channel, , type, fields]) => ({ channel, type, fields: fields?.split(', ') }))
   expect(listed).toEqual(events)
 })
 
 test('docs/reference/metrics.md lists every kind of diagnosis', () => {
   const [, union = ''] = /readonly kind:\n((?: +\| '.*'\n)+)/.exec(source) ?? []
-  const [, section = ''] = read('docs/reference/metrics.md').split('### Diagnoses')
-  expect(section.match(/(?<=^\| `)[\w-]+/gm) ?? []).toEqual(union.match(/[\w-]+/g))
+  const rows = page.section('Diagnoses').rows()
+  expect(rows.map(([kind]) => kind?.slice(1, -1))).toEqual(union.match(/[\w-]+/g))
 })

@@ -1,14 +1,13 @@
 /** Checks that the recipe of docs/recipes/oauth-tokens.md keeps its tokens out of errors and events. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { readFileSync } from 'node:fs'
 import { inspect } from 'node:util'
 import { runInNewContext } from 'node:vm'
 import { transformSync } from 'esbuild'
 import { expect, onTestFinished, test } from 'vitest'
 import { connect, ManualClock } from '../../../src/index.js'
+import { readPage } from '../../support/manual.js'
 
-const page = readFileSync(new URL('../../../docs/recipes/oauth-tokens.md', import.meta.url), 'utf8')
-const [, recipe = ''] = /```ts\n(.*?)```/s.exec(page) ?? []
+const [recipe] = readPage('docs/recipes/oauth-tokens.md').blocks('ts')
 const { code } = transformSync(recipe.replace('export ', ''), { loader: 'ts' })
 
 test.for(['check', 'refresh'])('concurrent callers log no token after a loss during the %s', async (step) => {

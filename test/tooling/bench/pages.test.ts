@@ -1,5 +1,4 @@
 /** Tests how benchmark results are collected and become docs/design/benchmarks.md. */
-import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { CASES } from '../../../bench/cases/index.js'
 import {
@@ -14,13 +13,13 @@ import { loadResults, replaceResult, type Result } from '../../../bench/page/res
 import { interleave, type Case } from '../../../bench/support/case.js'
 import { median } from '../../../bench/support/statistics.js'
 import { joinTables, tabulate } from '../../../bench/support/table.js'
+import { readPage } from '../../support/manual.js'
 
 test('docs/design/benchmarks.md is generated from a result for every workload', async () => {
   const titlesOf = (items: readonly { readonly title: string }[]) => items.map(({ title }) => title)
   for (const benchCase of CASES)
     expect(titlesOf(loadResults(benchCase))).toEqual(titlesOf(benchCase.workloads))
-  const page = readFileSync(new URL('../../../docs/design/benchmarks.md', import.meta.url), 'utf8')
-  expect(page).toBe(await generatePage())
+  expect(readPage('docs/design/benchmarks.md').text).toBe(await generatePage())
 })
 
 test('a new result replaces only that of its own workload', () => {

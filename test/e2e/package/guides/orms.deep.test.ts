@@ -1,5 +1,5 @@
 /** Runs the code of docs/recipes/orms.md, as written, with each ORM. The programs in orms/ call it, and print what happened. */
-import { cpSync, readFileSync } from 'node:fs'
+import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { beforeAll, describe, expect, test } from 'vitest'
@@ -7,15 +7,23 @@ import { connect } from '../../../../src/index.js'
 import { MYSQL_CLIENTS } from '../../../support/databases/clients.js'
 import { startMariadb } from '../../../support/databases/mysql.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
-import { root } from '../consumer.js'
-import { Application, codeBlocksOf, SETUP_TIMEOUT_MS } from './application.js'
+import { readPage } from '../../../support/manual.js'
+import { Application, SETUP_TIMEOUT_MS } from './application.js'
 
 type Dialect = 'postgres' | 'mysql'
 
-// TypeORM and Sequelize are not installed, and the page does not call them tested.
-const blocks = codeBlocksOf('docs/recipes/orms.md').filter((code) => !/from '(typeorm|sequelize)'/.test(code))
-const [deposit, prisma, drizzle, kysely, knex, mikro, fenced = '', ...others] = blocks
-const [recipe = '', script = '', migrate = ''] = codeBlocksOf('docs/recipes/migrations.md')
+const ormsPage = readPage('docs/recipes/orms.md')
+const deposit = ormsPage.block('prisma.$transaction')
+const prisma = ormsPage.block('Prisma.TransactionClient')
+const drizzle = ormsPage.block("from 'drizzle-orm'")
+const kysely = ormsPage.block("from 'kysely'")
+const knex = ormsPage.block("from 'knex'")
+const mikro = ormsPage.block("from '@mikro-orm/")
+const fenced = ormsPage.block('new SqlGuard')
+const migrationsPage = readPage('docs/recipes/migrations.md')
+const recipe = migrationsPage.block('function migrateUnderLock')
+const script = migrationsPage.block('await migrateUnderLock()')
+const migrate = migrationsPage.block('knex.migrate')
 const IMPORTS = `
   import { accounts, db, knex, kysely, prisma } from './database.mjs'
   import { Account, computeInterest, holdfast } from './shared.mjs'`
@@ -142,7 +150,7 @@ describe.each(['postgres', 'mysql'] as const)('with the dialect %s', (dialect) =
         `import createKnex from 'knex'
         import config from './knexfile.js'
         const knex = createKnex(config)
-        ${startupWith(migrate.match(/^await knex.*/m) ?? [])}
+        ${startupWith([migrationsPage.find(/^await knex.*/m)])}
         await knex.destroy()`,
       )
       await app.start(['replica.ts'], { ...env, CRASH: '1' }).ended
@@ -152,9 +160,8 @@ describe.each(['postgres', 'mysql'] as const)('with the dialect %s', (dialect) =
       await MYSQL_CLIENTS.mysql2(env.DATABASE_URL, 'DROP TABLE orders')
       await expect(app.run(['replica.ts'], env)).rejects.toThrow('Migration table is already locked')
 
-      const page = readFileSync(join(root, 'docs/recipes/migrations.md'), 'utf8')
-      for (const [, command = ''] of page.matchAll(/run\s+`knex (\S+)`/g))
-        await app.run(['../node_modules/knex/bin/cli.js', command], env)
+      const command = migrationsPage.find(/`knex (migrate:\w+)`/)
+      await app.run(['../node_modules/knex/bin/cli.js', command], env)
       await app.run(['replica.ts'], env)
       expect(await MYSQL_CLIENTS.mysql2(env.DATABASE_URL, 'SELECT total FROM orders')).toEqual([])
     })
@@ -168,7 +175,9 @@ describe.each(['postgres', 'mysql'] as const)('with the dialect %s', (dialect) =
   }
 
   test('every code block type-checks', async () => {
-    expect(others).toEqual([])
+    // TypeORM and Sequelize are not installed, and the page does not call them tested.
+    const blocks = ormsPage.blocks('ts').filter((code) => !/from '(typeorm|sequelize)'/.test(code))
+    expect(new Set(blocks)).toEqual(new Set([deposit, prisma, drizzle, kysely, knex, mikro, fenced]))
     const compilerOptions = {
       strict: true,
       target: 'esnext',
@@ -199,8 +208,8 @@ describe.each(['postgres', 'mysql'] as const)('with the dialect %s', (dialect) =
   })
 
   test("MikroORM drops the lock table in a schema of its own, unless it has the page's setting", async () => {
-    const page = readFileSync(join(root, 'docs/recipes/orms.md'), 'utf8')
-    const [, option = '', schema] = /`schemaGenerator: \{ (\w+): \['(\w+)'\] \}`/.exec(page) ?? []
+    const option = ormsPage.find(/`schemaGenerator: \{ (\w+):/)
+    const schema = ormsPage.find(/`schemaGenerator: \{ \w+: \['(\w+)'\] \}`/)
     const update = (database: string, setting: object) =>
       runOnEmptyDatabase(database, ['mikro-migrate.mjs', JSON.stringify(setting)])
     expect(await update('seen', {})).toMatch(/drop table .*holdfast_locks/)

@@ -1,16 +1,13 @@
 /** Carries out the advice for a server's settings, on a server that another application uses. */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { Holdfast, type FindingCode } from 'holdfast'
 import { eventually } from '../../../support/eventually.js'
+import { readPage } from '../../../support/manual.js'
 import { startReplicas, waitForReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { findingsWithCode } from './fixture.js'
-
-const page = (name: string) => readFileSync(new URL(`../../../../docs/${name}.md`, import.meta.url), 'utf8')
-const [, steps = '', settings = ''] =
-  /## Settings of the server(.*?)```text\n(.*?)\n```/s.exec(page('redis')) ?? []
 
 async function remedyOf(url: string, code: FindingCode): Promise<string> {
   return findingsWithCode(await Holdfast.doctor(url), code)[0]?.remedy ?? ''
@@ -26,14 +23,24 @@ async function follow(advice: string, server: RedisServer): Promise<void> {
 test.for(['manual', 'doctor'])(
   'data survives a restart after AOF is turned on as the %s says',
   async (source) => {
+    const steps = readPage('docs/stores/redis.md').section('Settings of the server')
+    const [settings] = steps.blocks('text')
     await using server = await startRedis()
     await server.send('DEBUG', 'POPULATE', 100)
     await server.send('SAVE')
     // The rewrite takes a while, as on a large server.
     await server.send('CONFIG', 'SET', 'rdb-key-save-delay', 5_000)
-    await follow(source === 'manual' ? steps : await remedyOf(server.url, 'no-persistence'), server)
+    await follow(
+      source === 'manual'
+        ? steps.text.slice(0, steps.text.indexOf(settings))
+        : await remedyOf(server.url, 'no-persistence'),
+      server,
+    )
     await server.kill()
-    const args = settings.split('\n').flatMap((line) => `--${line}`.split(' '))
+    const args = settings
+      .trimEnd()
+      .split('\n')
+      .flatMap((line) => `--${line}`.split(' '))
     await using restarted = await startRedis({ dir: server.dir, args })
     expect(await restarted.send('DBSIZE')).toBe(100)
   },
@@ -65,8 +72,8 @@ test("a replica's eviction and persistence are noted until their remedies are ap
 })
 
 test.for([
-  ['redis.conf', '', /persist them with\s+`(.+?)`/],
-  ['an aclfile', 'aclfile users.acl', /`([A-Z ]+)`\s+if you use an `aclfile`/],
+  ['redis.conf', '', /`(CONFIG REWRITE)`/],
+  ['an aclfile', 'aclfile users.acl', /`(ACL SAVE)`/],
 ] as const)(
   'a user that is saved to %s as the manual says survives a restart',
   async ([, config, advice]) => {
@@ -74,7 +81,7 @@ test.for([
     writeFileSync(join(server.dir, 'users.acl'), '')
     await using configured = await startRedis({ dir: server.dir, config: [config] })
     await configured.send('ACL', 'SETUSER', 'orders', 'on', '>secret')
-    const [, command = ''] = advice.exec(page('redis-security')) ?? []
+    const command = readPage('docs/stores/redis-security.md').find(advice)
     await configured.send(...command.split(' '))
     await configured.restart({ keepData: true })
     expect(await configured.send('AUTH', 'orders', 'secret')).toBe('OK')
