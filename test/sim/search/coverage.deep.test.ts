@@ -1,4 +1,4 @@
-/** Runs the default mix of the search in a form whose coverage vitest can measure: see docs/design/architecture.md. */
+/** Runs the default mix of the search in a form whose coverage vitest can measure: see test/sim/README.md. */
 import { expect, test } from 'vitest'
 import { Servers } from './deployments.js'
 import { importLibrary } from './library.js'
