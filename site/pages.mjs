@@ -45,18 +45,6 @@ function summaryOf(path) {
   }`
 }
 
-/** Returns the README with its first example moved up to follow the first paragraph, onto the first screen. */
-function homePage(readme) {
-  const match = /^Save this as (`.+?`):\n\n(```js\n.*?^```\n)/ms.exec(readme)
-  if (match === null)
-    throw new Error('README.md: the home page needs an example after "Save this as `FILE`:"')
-  const [passage, file, code] = match
-  const [title, summary, ...rest] = readme
-    .replace(passage, `Save [the example at the top](#holdfast) as ${file}.\n`)
-    .split('\n\n')
-  return [title, summary, code, ...rest].join('\n\n')
-}
-
 /** Returns the Markdown for a path: a page as it is, a folder as a list, and any other file as a code block. */
 function markdownOf(path) {
   if (isFolder(path)) {
@@ -67,7 +55,6 @@ function markdownOf(path) {
     return `# ${path}\n\n${intro}${readdirSync(join(root, path)).map(toItem).join('')}`
   }
   const text = readFileSync(join(root, path), 'utf8')
-  if (path === 'README.md') return homePage(text)
   // A generated page starts with a note for its editors.
   if (path.endsWith('.md')) return text.replace(/^<!--.*?-->\s*/s, '')
   const [fence, language] = ['`'.repeat(3), posix.extname(path).slice(1) || 'text']

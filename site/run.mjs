@@ -11,7 +11,7 @@ const commands = {
     const server = await createServer(site, { host: '127.0.0.1' })
     await server.listen()
     server.printUrls()
-    for (const path of ['README.md', 'docs']) watch(join(root, path), updatePages)
+    for (const path of ['README.md', 'docs']) watch(join(root, path), { recursive: true }, updatePages)
   },
   build: ({ build }) => build(site),
   async test({ build }) {

@@ -10,7 +10,8 @@ function toSidebarItem({ text, path, items }) {
 }
 
 /** Only the manual and the API reference are searched, so that reports and source files do not crowd them out. */
-const isSearched = (page) => /^(index\.md|docs\/[^/]+|api\/.+)$/.test(page)
+const isSearched = (page) =>
+  /^(index\.md|docs\/(?!design\/(?!architecture|benchmarks|protocol)).+|api\/.+)$/.test(page)
 
 export default defineConfig({
   title: 'Holdfast',
@@ -39,7 +40,7 @@ export default defineConfig({
   vite: { build: { assetsInlineLimit: 0, chunkSizeWarningLimit: 2_000 } },
   // Code, diagrams and the wide tables of events need the room more than an outline does.
   transformPageData({ relativePath, frontmatter }) {
-    if (/^(index\.md|examples\/|docs\/(tutorial|metrics|architecture))/.test(relativePath))
+    if (/^(index\.md|examples\/|docs\/\w+\/(tutorial|metrics|architecture))/.test(relativePath))
       frontmatter.aside = false
   },
   themeConfig: {
