@@ -3,7 +3,7 @@ import { toUnavailableError, withEndpoint } from '../lease/commands/failures.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { abortReason } from '../util/errors.js'
 import { PeriodicCheck } from '../util/periodic-check.js'
-import { allowManyListeners } from '../util/signals.js'
+import { listenForAbort } from '../util/signals.js'
 
 const CHECK_INTERVAL_MS = 1_000
 const GIVE_UP_AFTER_MS = 60_000
@@ -60,15 +60,13 @@ export class LoginWatch {
     })
     const onAbort = (): void => controller.abort(signal && abortReason(signal))
     if (signal?.aborted === true) onAbort()
-    // Many standbys may share one signal.
-    if (signal !== undefined) allowManyListeners(signal)
-    signal?.addEventListener('abort', onAbort)
+    const stopListening = signal && listenForAbort(signal, onAbort)
     checks.start()
     try {
       return await wait(controller.signal)
     } finally {
       checks.close()
-      signal?.removeEventListener('abort', onAbort)
+      stopListening?.()
     }
   }
 }

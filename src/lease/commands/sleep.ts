@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../../util/clock.js'
+import { listenForAbort } from '../../util/signals.js'
 import { setReplyTimer } from '../../util/timeouts.js'
 import { Interrupt } from './interrupt.js'
 
@@ -61,9 +62,9 @@ export async function sleepUnlessAborted(
   if (signals.some((signal) => signal?.aborted === true)) return
   const interrupt = new Interrupt()
   const onAbort = (): void => interrupt.fire(undefined)
-  for (const signal of signals) signal?.addEventListener('abort', onAbort)
+  const stopFunctions = signals.map((signal) => signal && listenForAbort(signal, onAbort))
   await sleep(interrupt, options)
-  for (const signal of signals) signal?.removeEventListener('abort', onAbort)
+  for (const stop of stopFunctions) stop?.()
 }
 
 /** The sleeping calls of one queue, in the order in which they started to sleep. */
