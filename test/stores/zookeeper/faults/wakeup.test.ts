@@ -156,3 +156,21 @@ test('fault 160: a partitioned leader is replaced, and leads again only after it
   const third = await again
   expect([second.held, third.held, third.token > second.token]).toEqual([false, true, true])
 })
+
+test('observe() corrects the token of a leader that it saw before the token was issued', async () => {
+  const { holdfast, cable } = await fixture.proxied()
+  const leader = (await fixture.holdfast()).leader('late-token')
+  const first = await leader.campaign()
+  const campaign = holdfast.leader('late-token').campaign()
+  await fixture.untilNodes('late-token', 2)
+  const request = cable.holdRequest(/late-token/)
+  await first.resign()
+  const changes = leader.observe({ pollInterval: 10 })
+  const early = await changes.next()
+  await request.reached
+  request.release()
+  const { owner, token } = await campaign
+  expect(early.value).toMatchObject({ owner, token: first.token })
+  expect((await changes.next()).value).toMatchObject({ owner, token })
+  await changes.return?.()
+})
