@@ -36,6 +36,11 @@ export function decodeCounter({ json, hasUnrelatedData }: StoredCounter): KeySta
   }
 }
 
+/** Returns the count of a counter that never expires, such as a semaphore's total. */
+export function decodeCount(json: string | undefined): number | undefined {
+  return json === undefined ? undefined : (JSON.parse(json) as CounterJson).count
+}
+
 /** Converts a counter's in-memory state to JSON. Returns undefined if there is nothing to store. */
 export function encodeCounter(state: KeyState): string | undefined {
   if (isEmpty(state)) return undefined

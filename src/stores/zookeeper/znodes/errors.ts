@@ -46,9 +46,8 @@ export async function withEngineErrors<T>(work: Promise<T>): Promise<T> {
 }
 
 /**
- * Rethrows an error with the outcome `unknown`. Use it when a node was created, but the following
- * `getChildren` request failed. That outcome makes the caller search for the new node instead of leaving it
- * behind.
+ * Rethrows an error with the outcome `unknown`. Use it when a node was created, but a following read
+ * failed. That outcome makes the caller search for the new node instead of leaving it behind.
  */
 export function rethrowAsUnknownOutcome(error: unknown): never {
   if (!(error instanceof ZooKeeperError)) throw error

@@ -109,3 +109,23 @@ test('a new lease time of a permit applies, unless its caller gives up before th
   const ttl = await engine.execute({ op: 'permits.ttl', name, id }, newDelivery())
   expect('ttlMs' in ttl && Math.round(ttl.ttlMs / HOUR_MS)).toBe(2)
 })
+
+test.each([
+  { name: 'paused', total: 0, isGranted: false },
+  { name: 'lowered-to-the-held', total: 1, isGranted: false },
+  { name: 'lowered-with-room', total: 2, isGranted: true },
+  { name: 'deleted', total: undefined, isGranted: true },
+])('an acquire obeys a total that changes before its permit is created: $name', async (row) => {
+  const { name, total, isGranted } = row
+  const { holdfast, cable } = await fixture().proxied()
+  const operator = (await fixture().holdfast()).permitSemaphore(name)
+  await operator.set(3)
+  await operator.acquire()
+  const create = cable.holdRequest(/-lease-/)
+  const call = holdfast.permitSemaphore(name, { permits: 5 }).tryAcquire()
+  await create.reached
+  await (total === undefined ? operator.delete() : operator.set(total))
+  create.release()
+  expect((await call) !== null).toBe(isGranted)
+  expect([await operator.total(), await operator.acquired()]).toEqual([total ?? 5, isGranted ? 2 : 1])
+})
