@@ -1,8 +1,10 @@
 /** After a `StaleTokenError`, callers redo their work, so it must mean that nothing was written. */
+import { runInNewContext } from 'node:vm'
 import { Redis } from 'ioredis'
 import { expect, onTestFinished, test } from 'vitest'
-import { RedisGuard, type GuardedValue } from '../../../../src/index.js'
+import { createHoldfast, RedisGuard, type GuardedValue } from '../../../../src/index.js'
 import { startCluster } from '../../../support/cluster.js'
+import { readPage } from '../../../support/manual.js'
 import { startProxy } from '../../../support/proxy.js'
 import { startRedis } from '../../../support/server.js'
 import { CLUSTER_CLIENTS } from '../cluster/clients.js'
@@ -16,9 +18,9 @@ function guardOn(client: object, destroy: () => void): RedisGuard {
   return guard
 }
 
-function valueAt(url: string): GuardedValue {
+function valueAt(url: string, key = 'balance'): GuardedValue {
   const client = new Redis(url).on('error', () => undefined)
-  return guardOn(client, () => client.disconnect()).value('balance')
+  return guardOn(client, () => client.disconnect()).value(key)
 }
 
 test.for([
@@ -39,6 +41,36 @@ test.for([
   expect(await outcome).toMatchObject(error)
   await expect(value.write(1, 'later')).rejects.toMatchObject(STALE)
   await expect(valueAt(server.url).write(1, 'first')).rejects.toMatchObject(STALE)
+})
+
+test.for([
+  ['reply', 'holdReplies'],
+  ['request', 'holdRequests'],
+] as const)("the manual's deposit counts once if it is retried after a lost %s", async ([, hold]) => {
+  await using server = await startRedis()
+  using proxy = await startProxy({ port: server.port })
+  await using holdfast = createHoldfast(server.url)
+  const code = readPage('docs/reference/tokens.md').block('function deposit')
+  function depositAt(url: string) {
+    const redis = new Redis(url).on('error', () => undefined)
+    onTestFinished(() => redis.disconnect())
+    const scope = { RedisGuard, redis, holdfast }
+    return runInNewContext(`${code}; deposit`, scope) as (id: string, amount: number) => Promise<void>
+  }
+  const deposit = depositAt(proxy.url)
+  await deposit('earlier', 100)
+  let commands = 0
+  const gate = proxy[hold](() => ++commands === 2) // the write, which follows the read
+  const outcome = deposit('retried', 10).catch((reason: unknown) => reason)
+  await gate.caught()
+  const lock = holdfast.fencedLock('lock:account:42')
+  await lock.forceRelease()
+  await depositAt(server.url)('newer', 1)
+  proxy.cutAll()
+  expect(await outcome).toMatchObject(UNKNOWN)
+  await deposit('retried', 10)
+  const stored = await lock.using(({ token }) => valueAt(server.url, 'account:42').read(token))
+  expect(JSON.parse(String(stored))).toMatchObject({ balance: 111 })
 })
 
 test("a stale write is reported as stale if it opens the connection to a cluster's node", async () => {
