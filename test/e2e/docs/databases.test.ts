@@ -4,8 +4,8 @@ import { mysqlDialect } from '../../../src/stores/sql/dialects/mysql.js'
 import { postgresDialect } from '../../../src/stores/sql/dialects/postgres.js'
 import { readPage } from '../../support/manual.js'
 
-test('docs/stores/databases.md shows the exact CREATE TABLE statement of each dialect', () => {
-  const blocks = readPage('docs/stores/databases.md').blocks('sql')
+test('docs/stores/lock-table.md shows the exact CREATE TABLE statement of each dialect', () => {
+  const blocks = readPage('docs/stores/lock-table.md').blocks('sql')
   const shown = blocks.filter((code) => code.startsWith('CREATE TABLE ')).map((code) => code.trimEnd())
   expect(shown).toEqual([postgresDialect, mysqlDialect].map((dialect) => dialect('holdfast_locks').create))
 })
