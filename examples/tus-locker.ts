@@ -49,9 +49,10 @@ async function startServer(directory: string): Promise<{ url: string; close(): P
   return {
     url: `http://127.0.0.1:${String((server.address() as AddressInfo).port)}/files`,
     async close() {
-      await once(server.close(), 'close', { signal: AbortSignal.timeout(10_000) }).catch(console.error)
-      await holdfast.close({ finish: true })
-      server.closeAllConnections()
+      // This example has all its responses by now. A real server must drain first: docs/shutdown.md has that
+      // code, and the times for longer work and for Docker.
+      server.close().closeAllConnections()
+      await holdfast.close()
     },
   }
 }
