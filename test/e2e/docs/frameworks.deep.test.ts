@@ -1,20 +1,21 @@
-/** Runs the Express recipes of docs/recipes/frameworks.md, as written, in a real application. */
-import { EventEmitter, once } from 'node:events'
-import { readFileSync } from 'node:fs'
+/** Runs the Express routes of docs/shutdown.md and docs/recipes/frameworks.md, as written, in a real application. */
+import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { runInThisContext } from 'node:vm'
-import { Cron } from 'croner'
+import { transformSync } from 'esbuild'
 import express, { type RequestHandler } from 'express'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { ClosedError, connect, isHoldfastError, ManualClock, type Holdfast } from '../../../src/index.js'
 import { Gate } from '../../contract/concurrency.js'
-import { eventually } from '../../support/eventually.js'
+import { readPage } from '../../support/manual.js'
 
-const page = readFileSync(new URL('../../../docs/recipes/frameworks.md', import.meta.url), 'utf8')
-const [program = '', wrapper = ''] = [...page.matchAll(/```js\n([^]*?)```/g)].map(([, code]) => code)
+const wrapper = readPage('docs/recipes/frameworks.md').block('const underLock')
 // The second recipe adds a route to the first, before its error handler.
-const source = program.replaceAll(/^import .*/gm, '').replace('// Register this', `${wrapper}//`)
+const source = readPage('docs/shutdown.md')
+  .block('express()')
+  .replaceAll(/^import .*/gm, '')
+  .replace('app.use(', `${wrapper}$&`)
 
 const clock = new ManualClock()
 let holdfast: Holdfast
@@ -22,9 +23,6 @@ let server: Server
 /** A log of when each request handler begins and ends. */
 const events: string[] = []
 let gate = new Gate()
-
-const signals = Object.assign(new EventEmitter(), { exit: () => server.closeAllConnections() })
-let ended: Promise<void>
 
 async function work(id: string): Promise<string> {
   events.push(`begin ${id}`)
@@ -48,22 +46,19 @@ beforeAll(async () => {
   server = createServer(app).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const scope = {
-    once,
-    Cron,
+    holdfast,
     isHoldfastError,
-    process: signals,
-    connect: () => holdfast,
-    express: () => Object.assign(app, { listen: () => server }),
+    express: () => app,
     chargeCustomer: ({ id }: { id: string }) => work(id),
     pay: payHandler,
     findUser: findRow,
     findOrder: findRow,
   }
-  const run = runInThisContext(`async ({ ${Object.keys(scope).join()} }) => {${source}}`) as (
+  const { code } = transformSync(source, { loader: 'ts' })
+  const run = runInThisContext(`({ ${Object.keys(scope).join()} }) => {${code}}`) as (
     variables: typeof scope,
-  ) => Promise<void>
-  ended = run(scope)
-  await eventually(() => signals.listenerCount('SIGTERM') === 1, 'the server has started')
+  ) => void
+  run(scope)
   app.use(((error: Error, _request, response, next) => {
     if (response.headersSent) next(error)
     else response.status(500).send(error.message)
@@ -74,8 +69,8 @@ beforeEach(() => {
   gate = new Gate()
 })
 afterAll(() => {
-  signals.emit('SIGTERM')
-  return ended
+  server.close().closeAllConnections()
+  return holdfast.close()
 })
 
 async function post(path: string): Promise<string> {
@@ -121,15 +116,3 @@ test.each(['UNAVAILABLE', 'REPLICATION', 'QUORUM', 'CLOSED'])(
     expect(await post(`/users/HOLDFAST_${code}/charge`)).toBe('503 Try again later')
   },
 )
-
-test('on SIGTERM, the server refuses new connections, and finishes both a running and a waiting request', async () => {
-  const running = post('/users/4/charge')
-  await expect.poll(() => events).toEqual(['begin 4'])
-  const waiting = post('/users/4/charge')
-  await expect.poll(() => holdfast.stats().waiting).toBe(1)
-  signals.emit('SIGTERM')
-  await expect.poll(() => server.listening).toBe(false)
-  gate.open()
-  expect([await running, await waiting]).toEqual(Array(2).fill('200 "4 is paid"'))
-  await ended
-})

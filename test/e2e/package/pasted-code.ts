@@ -1,17 +1,23 @@
-/** Puts code blocks of the manual together, as a reader would. */
-import { readFileSync } from 'node:fs'
+/** Puts code blocks of the manual together, as a reader would, and runs them. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { transformSync } from 'esbuild'
+import { expect, onTestFinished } from 'vitest'
+import { readPage } from '../../support/manual.js'
+import { root } from './consumer.js'
 
 export type Replacement = readonly [from: string | RegExp, to: string]
 
-/** Returns the first code block of a page that contains the text. */
-export function blockOf(page: string, text: string): string {
-  const markdown = readFileSync(new URL(`../../../docs/${page}.md`, import.meta.url), 'utf8')
-  const block = markdown.match(/(?<=```[tj]s\n).*?(?=```)/gs)?.find((code) => code.includes(text))
-  if (block === undefined) throw new Error(`No code in ${page}.md contains ${text}`)
-  return block
-}
+export const SERVICE = readPage('docs/shutdown.md').block('function runService')
+export const HTTP_SERVER = readPage('docs/shutdown.md').block('function runServer')
 
-export const SERVICE = blockOf('shutdown', 'function runService')
+/** Returns the service's main program with one part, and without migrations. */
+export function serviceOf(part: string): string {
+  return replaceIn(SERVICE, [
+    [/await migrateUnderLock.*/, ''],
+    [/parts = .*/, `parts = [${part}]`],
+  ])
+}
 
 /** Joins blocks into one module that imports each name once. What they declare, and do not define, must be global. */
 export function paste(...blocks: readonly string[]): string {
@@ -33,4 +39,30 @@ export function replaceIn(source: string, replacements: readonly Replacement[]):
     if (changed === code) throw new Error(`The code does not contain ${String(from)}`)
     return changed
   }, source)
+}
+
+interface PastedProgram {
+  readonly ended: Promise<{ code: number | null; stdout: string; stderr: string }>
+  readonly untilPrinted: (text: string) => Promise<void>
+  readonly terminate: () => PastedProgram['ended']
+}
+
+/** Runs a module until the test ends. Inside the repository, `holdfast` resolves through the package's own `exports`. */
+export function startPasted(source: string, env: NodeJS.ProcessEnv = {}): PastedProgram {
+  const args = ['--input-type=module', '--eval', transformSync(source, { loader: 'ts' }).code]
+  const child = spawn(process.execPath, args, { cwd: root, env: { ...process.env, ...env } })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  const output = { stdout: '', stderr: '' }
+  for (const stream of ['stdout', 'stderr'] as const)
+    child[stream].on('data', (chunk: Buffer) => (output[stream] += String(chunk)))
+  const ended = once(child, 'close').then(() => ({ code: child.exitCode, ...output }))
+  return {
+    ended,
+    untilPrinted: (text) =>
+      expect.poll(() => output.stdout + output.stderr, { timeout: 60_000 }).toContain(text),
+    terminate() {
+      child.kill('SIGTERM')
+      return ended
+    },
+  }
 }

@@ -4,7 +4,7 @@
  */
 import { fork, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { pathToFileURL } from 'node:url'
@@ -12,14 +12,15 @@ import { transformSync } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { connect, type Holdfast } from '../../../src/index.js'
 import { startPostgres } from '../../support/databases/postgres.js'
+import { readPage } from '../../support/manual.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { TS_LOADER } from '../../support/ts-loader.js'
 import { compileErrors } from './compiler.js'
 import { root } from './consumer.js'
-import { blockOf, paste, replaceIn, SERVICE } from './pasted-code.js'
+import { paste, replaceIn, serviceOf, startPasted } from './pasted-code.js'
 
 const RECIPES = ['migrations', 'webhooks', 'oauth-tokens', 'tenant-limits', 'singleton-worker', 'partitions']
-const codeOf = (recipe: string): string => blockOf(recipe, 'export ')
+const codeOf = (recipe: string): string => readPage(`docs/recipes/${recipe}.md`).block('export ')
 const until = <T>(assertion: () => T | Promise<T>): Promise<T> =>
   vi.waitFor(assertion, { timeout: 90_000, interval: 200 })
 
@@ -116,11 +117,7 @@ function deploy(recipe: string, address = redis.url, source = codeOf(recipe)): (
 }
 
 /** Returns the service of docs/shutdown.md with a recipe as its only part. */
-const serviceWith = (recipe: string, part: string): string =>
-  replaceIn(paste(codeOf(recipe), SERVICE), [
-    [/await migrateUnderLock.*/, ''],
-    [/parts = .*/, `parts = [${part}]`],
-  ])
+const serviceWith = (recipe: string, part: string): string => paste(codeOf(recipe), serviceOf(part))
 
 const begunBy = (...instances: Instance[]): string[] => instances.flatMap((each) => each.printed('begin'))
 
@@ -137,13 +134,11 @@ test('each recipe compiles by itself in strict TypeScript', () => {
 })
 
 test('two webhook events fulfil their order once if the lock is named after the order', async () => {
-  expect(readFileSync(join(root, 'docs/recipes/webhooks.md'), 'utf8')).toMatch(
-    /name\s+the\s+lock[^.]*the\s+order/,
-  )
   // The page asks for these two changes.
-  const source = codeOf('webhooks')
-    .replace('lock:webhook:${eventId}', 'lock:webhook:order')
-    .replace('await fulfil(eventId', "await fulfilOrder('order'")
+  const source = replaceIn(codeOf('webhooks'), [
+    ['lock:webhook:${eventId}', 'lock:webhook:order'],
+    ['await fulfil(eventId', "await fulfilOrder('order'"],
+  ])
   const start = deploy('order-webhooks', redis.url, source)
   await using a = await start()
   await using b = await start()
@@ -160,9 +155,27 @@ test('two webhook events fulfil their order once if the lock is named after the 
   expect(begunBy(a, b)).toEqual(['order'])
 })
 
+test('a standby and a leader both exit cleanly on SIGTERM', async () => {
+  // The leader's work lasts until SIGTERM, and then sends a duplicate, as wrappers may.
+  const work = `async function scheduleNext() {
+    console.log('leads')
+    await once(process, 'SIGTERM')
+    process.kill(process.pid, 'SIGTERM')
+  }`
+  const part = readPage('docs/objects/leaders.md').block('function runLeader')
+  const source = replaceIn(paste(work, part, serviceOf('runLeader')), [['redis://localhost:6379', redis.url]])
+  const leader = startPasted(source)
+  await leader.untilPrinted('leads')
+  const standby = startPasted(source)
+  await until(async () => expect(String(await redis.send('PUBSUB', 'CHANNELS'))).toContain('scheduler'))
+  expect(await standby.terminate()).toEqual({ code: 0, stdout: '', stderr: '' })
+  expect(await leader.terminate()).toMatchObject({ code: 0, stderr: '' })
+  expect(await redis.send('EXISTS', 'scheduler')).toBe(0)
+})
+
 describe.concurrent('through a crash and a lost lease', () => {
   test('replicas migrate in turn, and none starts before the migration has finished', async () => {
-    const script = paste(codeOf('migrations'), blockOf('migrations', 'connect('))
+    const script = paste(codeOf('migrations'), readPage('docs/recipes/migrations.md').block('connect('))
     const start = deploy('migrations', databaseUrl, script)
     await using killed = await start()
     await killed.untilPrinted('begin')

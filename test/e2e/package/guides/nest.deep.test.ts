@@ -3,14 +3,27 @@ import { beforeAll, expect, test } from 'vitest'
 import { connect, type Holdfast } from '../../../../src/index.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import { eventually } from '../../../support/eventually.js'
+import { readPage } from '../../../support/manual.js'
 import { freePort } from '../../../support/ports.js'
+import { HTTP_SERVER, paste, replaceIn, serviceOf } from '../pasted-code.js'
 import { Application, filesOf, SETUP_TIMEOUT_MS, type Program } from './application.js'
 
 const SLOW_MS = 120_000
 
+const MAIN = paste(
+  readPage('docs/recipes/frameworks.md').block('function runNest'),
+  `import { MikroORM } from '@mikro-orm/postgresql'
+  await app.get(MikroORM).connect()`,
+  replaceIn(HTTP_SERVER, [
+    [/^const server .*/m, ''],
+    ['listen(3000)', "listen(Number(process.env.PORT), '127.0.0.1', () => console.log('listening'))"],
+  ]),
+  replaceIn(serviceOf('runNest'), [[/^const holdfast .*/m, '']]),
+)
+
 /** What the guide leaves to its reader. */
 const OWN_FILES = {
-  // The job and the slow payment last into the shutdown: until Holdfast closes, and until SIGWINCH.
+  // The job and the slow payment last into the shutdown: until SIGUSR2, and until SIGWINCH.
   'src/shop.ts': `
     import { once } from 'node:events'
     import { MikroORM } from '@mikro-orm/postgresql'
@@ -27,18 +40,19 @@ const OWN_FILES = {
         await mayFinish
       }
       async sendReport(signal: AbortSignal) {
+        const mayFinish = once(process, 'SIGUSR2')
         console.log('job begins')
-        await once(this.holdfast.closing, 'abort')
+        await mayFinish
+        await new Promise((resolve) => setTimeout(resolve, 500)) // a service that does not wait closes meanwhile
         await this.holdfast.lock('lock:user:3').using({ signal }, () => this.orm.em.fork().execute('SELECT 1'))
         console.log('connected:', await this.orm.isConnected())
       }
     }`,
-  // Within one phase, Nest would shut LocksModule down after the ORM, because it is imported first.
-  'src/main.ts': `
+  'src/main.ts': MAIN,
+  'src/app.module.ts': `
     import { MikroOrmModule } from '@mikro-orm/nestjs'
-    import { MikroORM, PostgreSqlDriver } from '@mikro-orm/postgresql'
+    import { PostgreSqlDriver } from '@mikro-orm/postgresql'
     import { Controller, Module, Post } from '@nestjs/common'
-    import { NestFactory } from '@nestjs/core'
     import { ScheduleModule, SchedulerRegistry } from '@nestjs/schedule'
     import { Holdfast } from 'holdfast'
     import { BillingController } from './billing.controller.js'
@@ -48,6 +62,7 @@ const OWN_FILES = {
     class TestController {
       constructor(private readonly registry: SchedulerRegistry, private readonly holdfast: Holdfast) {}
       @Post('waiting') waiting() { console.log('waiting:', this.holdfast.stats().waiting) }
+      @Post('large') large() { return 'a'.repeat(20_000_000) }
       @Post('tick') tick() { this.registry.getCronJobs().forEach((job) => job.fireOnTick()) }
     }
     const orm = { driver: PostgreSqlDriver, clientUrl: process.env.DATABASE_URL, discovery: { warnWhenNoEntities: false } }
@@ -56,11 +71,9 @@ const OWN_FILES = {
       controllers: [BillingController, TestController],
       providers: [Shop],
     })
-    class AppModule {}
-    const app = await NestFactory.create(AppModule)
-    await app.get(MikroORM).connect()
-    await app.enableShutdownHooks().listen(Number(process.env.PORT), '127.0.0.1')
-    console.log('listening')`,
+    export class AppModule {
+      onApplicationShutdown() { console.log('hooks run') }
+    }`,
   'tsconfig.json': JSON.stringify({
     compilerOptions: {
       strict: true,
@@ -115,7 +128,7 @@ test('a busy user gets 409, while another pays', async () => {
   expect(await Promise.all([post('/users/01/pay'), post('/users/2/pay')])).toEqual([409, 201])
 })
 
-test('on SIGTERM, accepted payments finish, and a job can still take locks and use its database', async () => {
+test('on SIGTERM, payments and downloads finish, and a job can still take locks and use its database', async () => {
   await post('/tick')
   await untilPrinted('job begins')
   const payment = post('/users/slow/pay')
@@ -123,6 +136,7 @@ test('on SIGTERM, accepted payments finish, and a job can still take locks and u
   const blocker = await holdfast.lock('lock:user:2').acquire()
   const waiting = post('/users/2/pay')
   await eventually(() => post('/waiting').then(() => server.output.includes('waiting: 1')), 'a payment waits')
+  const large = await fetch(`http://127.0.0.1:${port}/large`, { method: 'POST' })
   server.signal('SIGTERM')
   await eventually(
     () =>
@@ -135,7 +149,10 @@ test('on SIGTERM, accepted payments finish, and a job can still take locks and u
   await blocker.release()
   server.signal('SIGWINCH')
   expect([await payment, await waiting]).toEqual([201, 201])
+  expect((await large.text()).length).toBe(20_000_000)
+  server.signal('SIGUSR2')
   await server.ended
-  expect(server.output).toContain('connected: true')
+  expect(server.output).toMatch(/connected: true.*hooks run/s)
+  expect(server.succeeded, server.output).toBe(true)
   expect(await holdfast.jobs()).toMatchObject([{ name: 'report', outcome: 'succeeded' }])
 })
