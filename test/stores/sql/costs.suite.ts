@@ -1,4 +1,4 @@
-/** Checks the statement counts that docs/design/sql.md gives for each type of lock. */
+/** Checks the statement counts that docs/design/sql.md gives for each type of lock, and a lock's memory. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { ManualClock, type Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
@@ -9,6 +9,7 @@ import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { engineOf } from '../../contract/latency-environment.js'
 import { type DatabaseProfile, openFixture, type DatabaseFixture } from '../../faults/databases/fixture.js'
 import { eventually } from '../../support/eventually.js'
+import { promotionTests } from './promotion.suite.js'
 import { isSweep } from './sweeps.js'
 
 /** The statements of one acquire and of its release. */
@@ -177,6 +178,8 @@ export function costsOn(brand: DatabaseProfile): void {
     expect(leases.every(({ held }) => held)).toBe(true)
     await Promise.all(leases.map((lease) => lease.release()))
   })
+
+  promotionTests(isPostgres ? ['pg', 'postgres'] : ['mysql2', 'mariadb'], () => fixture.server.url)
 }
 
 function countingDriver(pool: object, onSend: (text: string) => void): SqlDriver {
