@@ -6,13 +6,14 @@ import { toEngineError, toUnavailableError } from '../lease/commands/failures.js
 import { RetriedRequest } from '../lease/commands/request.js'
 import type { Target } from '../lease/targets/target.js'
 
-/** Sends the operations on one job's records. All of them are safe to repeat. */
+/** Sends one call's operations on a job's records. All of them are safe to repeat. */
 export class JobStore {
   readonly runtime: CallRuntime
   /** The job's lock, after which its records are named. */
   readonly job: Target
   /** How long an operation is retried. It is at least one `commandTimeout`. */
   readonly retryMs: number
+  #hasChanges = false
 
   constructor(runtime: CallRuntime, job: Target, retryMs = 0) {
     this.runtime = runtime
@@ -29,17 +30,20 @@ export class JobStore {
       (delivery, options) => commands.send(operation, delivery, options),
       true,
     )
+    const isWrite = !operation.op.endsWith('.inspect')
     const reply = await request.sendUntil(clock.now() + this.retryMs, true).catch((error: unknown) => {
       const { message, kind, cause, shortfall } = toEngineError(error)
       // Any attempt may have been applied, even if the last one was never sent.
-      const outcome = !operation.op.endsWith('.inspect') && request.outcomeUnknown ? 'unknown' : 'not-applied'
-      if (runtime.closed && outcome === 'not-applied') throw new ClosedError(job.displayName)
+      const isUnanswered = isWrite && request.outcomeUnknown
+      if (runtime.closed && !isUnanswered) throw new ClosedError(job.displayName)
+      const outcome = isUnanswered || this.#hasChanges ? 'unknown' : 'not-applied'
       throw toUnavailableError(
         new EngineError(message, { kind, outcome, cause, shortfall }),
         job.displayName,
         'Job',
       )
     })
+    this.#hasChanges ||= isWrite && (reply.outcome === 'granted' || request.outcomeUnknown)
     if (reply.outcome === 'wrongType') throw this.wrongTypeError(operation.name)
     return reply as Exclude<ReplyOf<O>, WrongTypeReply>
   }

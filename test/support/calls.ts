@@ -201,3 +201,23 @@ export const CALLS: readonly Call[] = [
   ...callsOn('leader', (holdfast, name) => holdfast.leader(name), LEADER),
   ...callsOn('holdfast', (holdfast, name) => ({ holdfast, name }), INSTANCE),
 ]
+
+/** Further calls that change the store in several steps. */
+export const STEPWISE_CALLS: readonly Call[] = [
+  ...callsOn<api.ExclusiveLock>(
+    'mixed multiLock',
+    (holdfast, name) =>
+      holdfast.multiLock([
+        holdfast.mutex(name),
+        holdfast.redLock(`${name} 2`, [holdfast]),
+        holdfast.fairLock(`${name} 3`),
+      ]),
+    { acquire, tryAcquire: LOCK.tryAcquire, forceRelease },
+  ),
+  ...callsOn('asking lock', LOCKS.lock, {
+    acquire: ['grants', (lock, options) => lock.acquire({ ...options, requestRelease: true })],
+  }),
+  ...callsOn('leader', (holdfast, name) => holdfast.leader(name), {
+    run: ['grants', (leader, options) => leader.run(options, () => 0)],
+  }),
+]

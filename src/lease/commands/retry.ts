@@ -1,4 +1,4 @@
-import { EngineError } from '../../engine/engine.js'
+import { EngineError, asUnknown } from '../../engine/engine.js'
 import type { Clock } from '../../util/clock.js'
 import { backoffMs, stalledMs } from '../../util/timeouts.js'
 
@@ -58,7 +58,7 @@ export async function retry<T>(timer: RetryTimer, options: RetryOptions<T>): Pro
     deadlineMs += stalledMs(nowMs - attemptAtMs, timer.timeoutMs)
     attemptAtMs = nowMs + delayMs
     if (!shouldRetry(error, attemptAtMs) || attemptAtMs >= deadlineMs)
-      throw mayBeApplied ? withUnknownOutcome(error) : error
+      throw mayBeApplied ? asUnknown(error) : error
     await timer.pause(delayMs, keepAlive)
     // After a stall during the pause, the next attempt would otherwise have no time left.
     const stallMs = stalledMs(timer.clock.now() - attemptAtMs, 0)
@@ -73,10 +73,4 @@ export async function retry<T>(timer: RetryTimer, options: RetryOptions<T>): Pro
       await backOff(error)
     }
   }
-}
-
-function withUnknownOutcome(error: unknown): unknown {
-  if (!(error instanceof EngineError) || error.outcome === 'unknown') return error
-  const { message, kind, cause, shortfall } = error
-  return new EngineError(message, { kind, outcome: 'unknown', cause, shortfall })
 }

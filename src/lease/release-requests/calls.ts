@@ -52,11 +52,18 @@ export function acquireWithRole(role: ReleaseRequestRole): AcquireRequest['custo
   return async (runtime, call) => {
     const channel = RequestChannel.of(runtime, call.target)
     const { pollMs, waitTimeMs } = call.options
-    const listener = await channel.begin(role, {
-      interrupt: call,
-      deadlineMs: giveUpAtMs(runtime, call),
-      pollMs,
-    })
+    const listener = await channel
+      .begin(role, {
+        interrupt: call,
+        deadlineMs: giveUpAtMs(runtime, call),
+        pollMs,
+      })
+      .catch((error: unknown) => {
+        // An interruption does not stop the request that is in flight.
+        if (role.asks && call.fired) call.recordChange()
+        throw error
+      })
+    if (role.asks) call.recordChange()
     let result: HeldLease | Busy | undefined
     try {
       result = await (waitTimeMs === 0 ? attemptOnce : waitInQueue)(runtime, call, EXCLUSIVE_STRATEGY)

@@ -97,6 +97,7 @@ export async function attemptBatch(
     }),
   )
   if ('busy' in result) {
+    call.recordChange()
     replaceOwner(runtime, call)
     // A call with a `waitTime` of 0 gets no second attempt, so it fails as soon as one grant has expired on
     // arrival.

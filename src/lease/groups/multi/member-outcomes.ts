@@ -4,11 +4,9 @@ import type { ServerFailure } from '../../commands/failures.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { Outage, UNRESPONSIVE_AFTER_MS } from '../../waiting/outage.js'
-import { AttemptHistory } from '../attempt-history.js'
 
 /** Follows the requests of one multi-lock call, to tell whether a busy lock or a failed server has stopped it. */
 export class MemberOutcomes {
-  readonly history: AttemptHistory = new AttemptHistory()
   readonly #runtime: LockRuntime
   readonly #call: LockCall
   readonly #outage: Outage<ServerFailure>
@@ -46,7 +44,6 @@ export class MemberOutcomes {
   }
 
   recordFailure(error: ServerFailure): void {
-    this.history.record(error)
     if (this.#wasCutShort) return
     // This request probably had the same problem, but timed out before the server could report it.
     if (this.#outage.error instanceof ReplicationError && error instanceof UnavailableError) return
@@ -60,7 +57,7 @@ export class MemberOutcomes {
    * @throws the last error, unless the store has replied since
    */
   endWait(): Busy {
-    if (this.#outage.error !== undefined) throw this.history.toCallerError(this.#outage.error)
+    if (this.#outage.error !== undefined) throw this.#outage.error
     return this.#lastRefusal
   }
 

@@ -1,10 +1,10 @@
 import type { Clock } from '../../../util/clock.js'
 import { recordSend, type Delivery } from '../../../engine/delivery.js'
-import { EngineError } from '../../../engine/engine.js'
+import { EngineError, joinWrites } from '../../../engine/engine.js'
 import { holdersAndWaiters, type QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import type { InspectReply, DescribeLockReply } from '../../../engine/operations.js'
 import type { LocalEntries } from './local-entries.js'
-import { isWrongType, remainingMs, UNKNOWN_TTL_MS, type QueueDependencies } from './shared.js'
+import { isWrongType, remainingMs, UNKNOWN_TTL_MS, beginWrite, type QueueDependencies } from './shared.js'
 import type { SessionManager } from './session-manager.js'
 import type { QueueNode } from '../znodes/types.js'
 
@@ -67,13 +67,13 @@ export class QueueInspector {
     // Do not force-release the read lock while the write lock is held. Any read lock then belongs to the
     // writer itself.
     if (holderNodes.some((node) => node.kind === 'write') && kind === 'read') return 'none'
-    recordSend(delivery, this.#clock.now())
-    const deletionResults = await Promise.all(
-      holderNodes.map(async (node) => {
-        if (node.kind !== kind) return false
-        const owner = await session.readOwner(node)
-        return owner !== undefined && owners.includes(owner) && session.deleteNode(node)
-      }),
+    const nodes = holderNodes.filter((node) => node.kind === kind)
+    const nodeOwners = await Promise.all(nodes.map((node) => session.readOwner(node)))
+    beginWrite(delivery, this.#clock)
+    const deletionResults = await joinWrites(
+      nodes
+        .filter((_, i) => owners.some((owner) => owner === nodeOwners[i]))
+        .map((node) => session.deleteNode(node)),
     )
     return deletionResults.includes(true) ? 'freed' : 'none'
   }

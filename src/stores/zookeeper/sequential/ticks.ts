@@ -1,7 +1,6 @@
 /** Runs the tick model on ZooKeeper, with optimistic concurrency. */
 import type { Clock } from '../../../util/clock.js'
-import { recordSend, type Delivery } from '../../../engine/delivery.js'
-import { abandonedError } from '../../../engine/engine.js'
+import type { Delivery } from '../../../engine/delivery.js'
 import { FREE } from '../../../engine/model/state.js'
 import {
   claim,
@@ -15,6 +14,7 @@ import {
 } from '../../../engine/model/tick.js'
 import type { ReplyOf, TickOperation } from '../../../engine/operations.js'
 import type { ZnodeSession } from '../znodes/session.js'
+import { beginWrite } from './shared.js'
 
 /** Applies an operation to a job's record, and resolves to the reply. */
 export async function applyToTick(
@@ -35,8 +35,7 @@ export async function applyToTick(
     const { state, reply } =
       op === 'tick.claim' ? claim(before, operation, wallMs) : replaceRecord(before, operation)
     if (state === before) return reply
-    if (delivery.abandoned) throw abandonedError()
-    recordSend(delivery, clock.now())
+    beginWrite(delivery, clock)
     const text = op === 'tick.claim' ? encodeTick(operation) : operation.text
     if (await session.ticks.write(name, text, stored)) return reply
   }

@@ -1,0 +1,71 @@
+/** An operation takes several requests on ZooKeeper, and can fail or be abandoned between them. */
+import { expect, test } from 'vitest'
+import { abandon, newDelivery } from '../../../../src/engine/engine.js'
+import type { Operation } from '../../../../src/engine/operations.js'
+import type { Holdfast } from '../../../../src/index.js'
+import { engineOf } from '../../../contract/latency-environment.js'
+import { startForSuite } from '../../../contract/servers.js'
+import { openFixture } from './fixture.js'
+
+const fixture = startForSuite(openFixture)
+const LEASED = { leaseTime: 600_000 }
+
+/** Each row resolves to operations, of which the last must wait for a reply before it writes. */
+const OPERATIONS: Record<string, (holdfast: Holdfast, name: string) => Promise<readonly Operation[]>> = {
+  'forced-release': async (holdfast, name) => {
+    const { owner } = await holdfast.lock(name).acquire(LEASED)
+    return [{ op: 'lock.force', name, owners: [owner] }]
+  },
+  'release-by-id': async (holdfast, name) => {
+    const { ids } = await holdfast.permitSemaphore(name, { permits: 1 }).acquire(LEASED)
+    return [{ op: 'permits.releaseByIds', name, ids, all: true }]
+  },
+  'hand-off': async (holdfast, name) => {
+    const { owner } = await holdfast.fencedLock(name).acquire(LEASED)
+    const hold = { name, owner, leaseMs: LEASED.leaseTime }
+    return [
+      { op: 'fenced.acquire', ...hold, count: 2 },
+      { op: 'lock.pass', ...hold, nextOwner: 'next' },
+    ]
+  },
+}
+
+async function holdersOf(holdfast: Holdfast, name: string): Promise<readonly string[]> {
+  const reply = await engineOf(holdfast).execute({ op: 'list.describe', name }, newDelivery())
+  return reply.outcome === 'held' ? [...reply.holders.keys()] : []
+}
+
+test.for(Object.entries(OPERATIONS))(
+  'a %s that is abandoned before its write changes nothing',
+  async ([name, prepare]) => {
+    const { holdfast, cable } = await fixture().proxied()
+    const operations = await prepare(holdfast, name)
+    const holders = await holdersOf(holdfast, name)
+    const reply = cable.holdReply(new RegExp(name))
+    let delivery = newDelivery()
+    const results = Promise.allSettled(
+      operations.map((operation) => engineOf(holdfast).execute(operation, (delivery = newDelivery()))),
+    )
+    await reply.reached
+    abandon(delivery)
+    expect(delivery.sends).toBe(0)
+    reply.release()
+    await results
+    expect(await holdersOf(holdfast, name)).toEqual(holders)
+  },
+)
+
+test('a multi-lock that is refused one member and cannot release the other reports `unknown`', async () => {
+  const { holdfast, cable } = await fixture().proxied({ zookeeper: { maxEphemeralBytes: 500 } })
+  // Only the deletion names the node with its sequence number.
+  const deletion = cable.holdRequest(/\/granted\/_c_[\w-]+lock-\d{10}/)
+  const names = ['too long'.repeat(100), 'granted']
+  const result = engineOf(holdfast).execute(
+    { op: 'multi.acquire', names, owner: 'owner', leaseMs: 600_000 },
+    newDelivery(),
+  )
+  await deletion.reached
+  cable.cutClients()
+  await expect(result).rejects.toMatchObject({ outcome: 'unknown' })
+  await fixture().untilNodes('granted', 0)
+})
