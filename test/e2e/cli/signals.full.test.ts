@@ -158,7 +158,14 @@ describe.for([
   })
 
   test('applies the documented default behaviour to a signal that the documentation does not list by name', async () => {
-    expect(allRows.at(-1)).toEqual(['any other', 'default', 'default', 'default', 'default', 'ignored'])
+    expect(section.rows().at(-1)).toEqual([
+      'any other',
+      'default',
+      'default',
+      'default',
+      'default',
+      'ignored',
+    ])
     const command = start(asPid1, server.url, [
       'run',
       `other ${String(asPid1)}`,
