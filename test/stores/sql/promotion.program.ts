@@ -1,6 +1,6 @@
 /** Prints how many bytes each free lock adds to V8's old generation. Takes a client library and an address. */
 import { createRequire } from 'node:module'
-import { GCProfiler } from 'node:v8'
+import { GCProfiler, type GCProfilerResult } from 'node:v8'
 import { createHoldfast } from '../../../src/index.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
 import { createSqlBackend } from '../../../src/stores/sql/backend.js'
@@ -8,19 +8,20 @@ import { loadSqlDriver } from '../../../src/stores/sql/clients/connect.js'
 
 const CALLERS = 16
 const LOCKS_PER_ROUND = 2_000
-const [library, url] = process.argv.slice(2)
+const [library, url = ''] = process.argv.slice(2)
 const holdfast = createHoldfast(library === 'sqlite' ? url : await openBackend(), { commandTimeout: 30_000 })
 
 async function openBackend() {
-  const load = async (name) => (name === library ? createRequire(import.meta.url)(name) : undefined)
+  const load = (name: string) =>
+    Promise.resolve<unknown>(name === library ? createRequire(import.meta.url)(name) : undefined)
   const driver = await loadSqlDriver(url, load)
   return new PreparedBackend((settings) => createSqlBackend(driver, settings, true))
 }
 
-const oldBytesOf = ({ heapSpaceStatistics }) =>
-  heapSpaceStatistics.find(({ spaceName }) => spaceName === 'old_space').spaceUsedSize
+const oldBytesOf = ({ heapSpaceStatistics }: GCProfilerResult['statistics'][number]['afterGC']) =>
+  heapSpaceStatistics.find(({ spaceName }) => spaceName === 'old_space')?.spaceUsedSize ?? NaN
 
-async function promotedBytesPerLock(round) {
+async function promotedBytesPerLock(round: number | string) {
   const profiler = new GCProfiler()
   profiler.start()
   let count = 0
@@ -28,7 +29,7 @@ async function promotedBytesPerLock(round) {
     while (count < LOCKS_PER_ROUND) await holdfast.lock(`free:${round}:${count++}`).using(() => undefined)
   }
   await Promise.all(Array.from({ length: CALLERS }, runCaller))
-  gc({ type: 'minor' })
+  gc?.({ type: 'minor' })
   const scavenges = profiler.stop().statistics.filter(({ gcType }) => gcType === 'Scavenge')
   if (scavenges.length === 0) throw new Error('The profiler reported no collection of the young generation')
   const bytes = scavenges.map(({ beforeGC, afterGC }) => oldBytesOf(afterGC) - oldBytesOf(beforeGC))
@@ -37,9 +38,9 @@ async function promotedBytesPerLock(round) {
 
 await promotedBytesPerLock('warm-up')
 // As in a process that has run for a while, the instance's maps are now in the old generation.
-gc()
-gc()
+gc?.()
+gc?.()
 const rounds = []
 for (let round = 0; round < 3; round++) rounds.push(await promotedBytesPerLock(round))
-console.log(Math.round(rounds.sort((a, b) => a - b)[1]))
+console.log(Math.round(rounds.sort((a, b) => a - b)[1] ?? NaN))
 await holdfast.close()
