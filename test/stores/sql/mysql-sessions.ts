@@ -20,6 +20,11 @@ export const MYSQL_DEFAULTS: readonly SessionDefault[] = [
   ...COMMON,
   [READ_UNCOMMITTED, '@@transaction_isolation', 'READ-COMMITTED'],
   ['SET max_execution_time = 1', '@@max_execution_time', '21000'],
+  [
+    "/*!90700 SET optimizer_switch = 'hypergraph_optimizer=on' */",
+    "@@optimizer_switch LIKE '%hypergraph_optimizer=on%'",
+    '0',
+  ],
 ]
 
 export const MARIADB_DEFAULTS: readonly SessionDefault[] = [
