@@ -11,6 +11,9 @@ import {
   TimeoutError,
 } from '@valkey/valkey-glide'
 import { describe, expect, it } from 'vitest'
+import { AdapterError } from '../../../../src/stores/redis/clients/adapter.js'
+import { translateError } from '../../../../src/stores/redis/errors.js'
+import { lockAcquire } from '../../../../src/stores/redis/scripts.js'
 import { replyCode, toAdapterError, toWaitError } from '../../../../src/stores/redis/clients/errors.js'
 import {
   normalise,
@@ -24,6 +27,11 @@ const REDIS_6_SCRIPT_PREFIX =
 describe('`toAdapterError`', () => {
   const classify = (message: string, sameConnection = true, cluster = false) =>
     toAdapterError({ error: new Error(message), sameConnection, cluster })
+
+  it("removes the script's location from an error of Valkey 9", () => {
+    const message = 'NOREPLICAS Not enough good replicas to write.'
+    expect(classify(`${message} script: on @user_script:2.`).message).toBe(message)
+  })
 
   it.each([
     [
@@ -248,4 +256,14 @@ describe('reply normalisation', () => {
     expect(normaliseGlideReply([map, [], 'c'])).toEqual([['a', ['b', 1]], [], 'c'])
     expect(normaliseGlideReply(Buffer.from('d'))).toBe('d')
   })
+})
+
+it('names the keys for the ACL error of Redis 8 and Valkey', () => {
+  const call = { script: lockAcquire.script, keys: ['a', 'b'], args: [] }
+  const error = new AdapterError('NOPERM No permissions to access a key', {
+    kind: 'refused',
+    outcome: 'not-applied',
+    call,
+  })
+  expect(() => translateError(error)).toThrow('ACL rules must allow a, b')
 })
