@@ -12,6 +12,9 @@ import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 import { eventually } from '../../../support/eventually.js'
+import { sqlDriverOf } from '../../../../src/stores/sql/clients/detect.js'
+import { makeCertificates } from '../../../support/access.js'
+import { startTlsGateway } from '../../../support/tls-gateway.js'
 import { lifetimeTests } from '../../../support/lifetime.suite.js'
 
 /** The code that begins a CancelRequest message. */
@@ -136,4 +139,26 @@ describe('session defaults', () => {
     url: () => server.url,
     defaults: [...POSTGRES_DEFAULTS, idle],
   })
+})
+
+test("pg's cancel request passes a gateway that requires TLS", async () => {
+  using cable = await startTcpProxy(server.port)
+  const certificates = await makeCertificates()
+  const port = await startTlsGateway(cable.port, certificates)
+  const connectionString = server.url.replace(`127.0.0.1:${server.port}`, `localhost:${port}`)
+  const settings = { connectionString, ssl: { ca: certificates.ca }, sslnegotiation: 'direct' } as const
+  const driver = sqlDriverOf(new pg.Pool(settings))
+  // The request has one second, so a stall of this process can lose one.
+  await eventually(async () => {
+    const connection = await driver?.connect()
+    const running = connection?.run('SELECT pg_sleep(1)', [])
+    connection?.destroy()
+    await running?.catch(() => undefined)
+    return cable.count(CANCEL_REQUEST) > 0
+  }, 'the server gets a cancel request')
+})
+
+test('connections use the login settings of a pg.Client', async ({ expect }) => {
+  const settings = { connectionString: server.url, scramMaxIterations: 1 }
+  await expect(sqlDriverOf(new pg.Client(settings))?.connect()).rejects.toThrow(/iteration/)
 })
