@@ -162,3 +162,14 @@ test('connections use the login settings of a pg.Client', async ({ expect }) => 
   const settings = { connectionString: server.url, scramMaxIterations: 1 }
   await expect(sqlDriverOf(new pg.Client(settings))?.connect()).rejects.toThrow(/iteration/)
 })
+
+test('a subclass of pg.Client may rely on the promise that query() returns', async ({ expect }) => {
+  class Logging extends pg.Client {
+    override query(...args: unknown[]): never {
+      return super.query(...(args as [string])).finally(() => undefined) as never
+    }
+  }
+  const connection = await sqlDriverOf(new Logging(server.url))?.connect()
+  const result = await connection?.run('SELECT 1', []).finally(() => connection.destroy())
+  expect(result?.rows).toEqual([['1']])
+})
