@@ -2,6 +2,7 @@ import { globMatcher } from '../../util/glob.js'
 import { recordSend, type Delivery } from '../../engine/delivery.js'
 import { objectHandlers } from '../../engine/model-handlers.js'
 import type {
+  KeyEvent,
   KeyEventListener,
   KeyTopic,
   Engine,
@@ -75,10 +76,11 @@ export class MemoryEngine implements Engine {
   }
 
   subscribeToKeys({ kind, name }: KeyTopic, listener: KeyEventListener): Subscription {
-    const matches = kind === 'pattern' ? globMatcher(name) : (key: string): boolean => key === name
-    const close = this.#store.overhear((event) => {
-      if (matches(event.key)) listener(event)
-    })
+    const matches = kind === 'pattern' ? globMatcher(name) : undefined
+    const onEvent = (event: KeyEvent): void => {
+      if (matches?.(event.key) ?? true) listener(event)
+    }
+    const close = this.#store.overhear(onEvent, kind === 'pattern' ? undefined : name)
     return { live: Promise.resolve(true), close }
   }
 
