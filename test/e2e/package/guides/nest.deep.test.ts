@@ -108,7 +108,7 @@ beforeAll(async () => {
   return () => app.remove()
 }, SETUP_TIMEOUT_MS)
 beforeAll(async () => {
-  const guide = filesOf('docs/recipes/frameworks.md', /\.(module|controller)\.ts$/)
+  const guide = filesOf('docs/recipes/frameworks.md', ['src/locks.module.ts', 'src/billing.controller.ts'])
   for (const [file, code] of Object.entries({ ...guide, ...OWN_FILES })) app.write(file, code)
   await app.run(['../node_modules/typescript/bin/tsc'])
   const postgres = await startPostgres({ fast: true })

@@ -15,7 +15,14 @@ import { Application, filesOf, SETUP_TIMEOUT_MS, type Program } from './applicat
 const NEXT = '../node_modules/next/dist/bin/next'
 const SLOW_MS = 120_000
 
-const GUIDE = filesOf('docs/recipes/fullstack.md', /^(lib|app|hono)\b/)
+const GUIDE = filesOf('docs/recipes/fullstack.md', [
+  'lib/locks.ts',
+  'lib/answer.ts',
+  'app/api/users/[id]/pay/route.ts',
+  'app/api/nightly/route.ts',
+  'app/api/chats/[id]/route.ts',
+  'hono-app.ts',
+])
 
 /** What the guide leaves to its reader. Each function of the shop is a request that a test answers. */
 const OWN_FILES = {
