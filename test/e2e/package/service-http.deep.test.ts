@@ -1,6 +1,6 @@
 /** Stops the service of docs/shutdown.md, with its HTTP server as the only part, in the middle of each kind of request. */
 import { once } from 'node:events'
-import { get, type IncomingMessage } from 'node:http'
+import { Agent, get, type IncomingMessage } from 'node:http'
 import { get as getSecurely } from 'node:https'
 import { buffer, text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
@@ -57,9 +57,9 @@ async function startService(...changes: readonly Replacement[]) {
   )
   await program.untilPrinted('listening')
   const send = changes.includes(HTTPS) ? getSecurely : get
-  const request = (path: string, headers = {}): Promise<IncomingMessage> =>
+  const request = (path: string, headers = {}, agent: Agent | false = false): Promise<IncomingMessage> =>
     new Promise((resolve, reject) => {
-      send({ host: '127.0.0.1', port, path, headers, agent: false, ca: certificates.ca }, resolve)
+      send({ host: '127.0.0.1', port, path, headers, agent, ca: certificates.ca }, resolve)
         .on('upgrade', resolve)
         .on('error', reject)
     })
@@ -106,6 +106,16 @@ test.for([
   expect(stderr).toMatch(/shutdown deadline.*lock:order/s)
   expect(code).toBe(1)
   expect(await service.redis.send('EXISTS', 'lock:order')).toBe(locksLeft)
+})
+
+test("serves a busy keep-alive client's next request, and then ends its connection", async () => {
+  const service = await startService(['Date.now() + 500', 'Infinity'])
+  const agent = new Agent({ keepAlive: true })
+  await text(await service.request('/', {}, agent))
+  const exit = service.terminate()
+  await service.untilPrinted('stopping')
+  expect((await service.request('/', {}, agent)).resume().headers.connection).toBe('close')
+  expect(await exit).toMatchObject(CLEAN_EXIT)
 })
 
 test('an idle service waits for neither the deadline nor the drain', async () => {
