@@ -6,6 +6,7 @@ import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 import { GLIDE_TIMEOUTS, GlideClusterClient } from '../../../support/glide.js'
+import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
 import { failure, INCR, delivery, run, script } from './calls.js'
 
 const LONG_MS = 60_000
@@ -51,6 +52,27 @@ describe('the valkey-glide 2 cluster adapter', () => {
       expect(await adapter.queryAt(address, ['CONFIG', 'GET', 'port'])).toEqual(['port', nodePort])
     }
     expect(await failure(adapter.queryAt('127.0.0.1:1', ['PING']))).toMatchObject({ kind: 'connection' })
+  })
+
+  it('routes `queryAt` through the `addressResolver`, and to the announced address if that throws', async () => {
+    const { port } = await cluster.primaryOf(0)
+    using proxy = await startTcpProxy(port)
+    await adapter.close()
+    client.close()
+    client = await GlideClusterClient.createClient({
+      addresses: [{ host: '127.0.0.1', port }],
+      addressResolver: (host, announcedPort) => {
+        if (announcedPort !== port) throw new Error('Unknown address')
+        return [host, proxy.port]
+      },
+      ...GLIDE_TIMEOUTS,
+    })
+    adapter = createAdapter(client)
+    for (const address of await Promise.all(['a', 'b', 'c'].map(addressOf)))
+      expect(await adapter.queryAt(address, ['CONFIG', 'GET', 'port'])).toEqual([
+        'port',
+        address.split(':')[1],
+      ])
   })
 
   it('sends each query without a key to another primary than the last, which may be dead', async () => {
