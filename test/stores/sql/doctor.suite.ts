@@ -115,6 +115,7 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     const report = await diagnose({}, urlOf(server).replace('/test', '/'))
     expect(problemCodes(report)).toEqual(['table-missing (error)'])
     expect(findingText(report, 'table-missing')).toContain('No database selected')
+    expect(findingText(report, 'table-missing')).toContain('name a database in the address')
   })
 
   describe("the doctor, checking the user's privileges,", () => {
