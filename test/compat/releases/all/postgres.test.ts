@@ -1,3 +1,5 @@
 import { bindSuite, suiteOfRelease } from '../suites-of-release.js'
 
-suiteOfRelease('stores/sql/postgres/contract', { declare: () => bindSuite('sql', 'contract', 'postgres') })
+suiteOfRelease('stores/sql/postgres/contract', {
+  declare: () => bindSuite('sql', 'contract', 'postgres', 'full'),
+})
