@@ -33,6 +33,7 @@ export const BINDINGS = {
   },
   sql: {
     contract: { full: DATABASES, deep: ['mysql', 'mariadb'] },
+    brief: { full: ['mariadb'] },
     'each-client': { deep: inMatrixRun('postgres', 'mariadb') },
     starvation: { deep: ['postgres', 'mariadb', ...inMatrixRun('mysql')] },
     standby: { full: ['postgres', 'mariadb'] },

@@ -1,5 +1,5 @@
 /**
- * One test of each object on a real store and real time, for the quick run. The gate has the complete contracts. No
+ * One test of each object on a real store and real time, for runs that lack the time for its contracts. No
  * lease ends during a test, so a slow machine cannot change the result.
  */
 import { afterEach, beforeEach, expect, test } from 'vitest'

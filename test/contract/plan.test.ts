@@ -1,5 +1,6 @@
 import { describe, expect, it, test } from 'vitest'
 import { CLIENT_NAMES, FURTHER_CLIENTS, OBJECT_NAMES, PLAN, REACH, SAMPLE, TOPOLOGY_NAMES } from './plan.js'
+import { canBeSimulated, depthOf, runOf } from './plan.js'
 
 /** Every cell of the plan, with its object, client and topology. */
 const cells = OBJECT_NAMES.flatMap((object) =>
@@ -37,6 +38,13 @@ test('the integration tests cover each lock or synchronizer type, each client li
   expect(sampled.map(({ object }) => object)).toEqual(OBJECT_NAMES)
   expect(new Set(sampled.map(({ client }) => client))).toEqual(new Set(CLIENT_NAMES))
   expect(new Set(sampled.map(({ topology }) => topology))).toEqual(new Set(TOPOLOGY_NAMES))
+})
+
+test('the gate has the complete contract of each object, including the tests that depend on timing', () => {
+  const complete = cells
+    .filter(({ object, client }) => ['integration', 'full'].some((run) => run === runOf(object, client)))
+    .filter(({ object, client }) => canBeSimulated(client) && depthOf(object, client) === 'complete')
+  expect(complete.map(({ object }) => object)).toEqual(OBJECT_NAMES)
 })
 
 describe('the gate and the deep run together', () => {

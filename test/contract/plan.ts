@@ -2,6 +2,7 @@
  * Assigns a topology to each pair of object and Redis client. `plan.test.ts` checks that every pair is
  * covered.
  */
+import type { Run } from './bindings.js'
 import type { Depth } from './harness.js'
 
 /** The Redis topologies. `secure` has a restricted user, and on real time also TLS. */
@@ -95,7 +96,7 @@ export const SAMPLE: Readonly<Record<ObjectName, ClientName>> = {
 }
 
 /**
- * The further clients that run each object in the deep run. Together with
+ * The further clients that run each object, most of them in the deep run. Together with
  * {@link SAMPLE}, every object runs on each library, on a cluster, with replicas and as a restricted user, and every
  * client runs on each topology that it supports.
  */
@@ -107,7 +108,7 @@ export const FURTHER_CLIENTS: Readonly<Record<ObjectName, readonly ClientName[]>
   fenced: ['node-redis 5', 'node-redis 6', 'valkey-glide 2'],
   leader: ['ioredis 5', 'valkey-glide 2'],
   'single-flight': ['node-redis 6', 'valkey-glide 2'],
-  spin: ['ioredis 6', 'node-redis 6', 'node-redis 5 pool'],
+  spin: ['node-redis 6', 'ioredis 6', 'node-redis 5 pool'],
   permits: ['ioredis 6', 'node-redis 6 pool', 'valkey-glide 2'],
   group: ['ioredis 6', 'valkey-glide 2'],
   'multi-lock': ['ioredis 5', 'node-redis 6'],
@@ -118,7 +119,24 @@ export const FURTHER_CLIENTS: Readonly<Record<ObjectName, readonly ClientName[]>
   once: ['node-redis 6', 'valkey-glide 2'],
 }
 
-/** The plain lock runs its complete suite on every client, and the other objects on the first of {@link FURTHER_CLIENTS}. */
+/** valkey-glide does its I/O in native code, so it runs on real time and omits the tests that depend on timing. */
+export function canBeSimulated(client: ClientName): boolean {
+  return client !== 'valkey-glide 2'
+}
+
+/** Returns the client that runs every test of an object in the gate. */
+function completeClientOf(object: ObjectName): ClientName | undefined {
+  return [SAMPLE[object], ...FURTHER_CLIENTS[object]].find(canBeSimulated)
+}
+
+/** Returns the run that has this cell of {@link PLAN}, or undefined if only the long runs have it. */
+export function runOf(object: ObjectName, client: ClientName): Run | undefined {
+  if (client === SAMPLE[object]) return 'integration'
+  if (client === completeClientOf(object)) return 'full'
+  return FURTHER_CLIENTS[object].includes(client) ? 'deep' : undefined
+}
+
+/** The plain lock runs its complete suite on every client, and each other object on one. */
 export function depthOf(object: ObjectName, client: ClientName): Depth {
-  return object === 'lock' || FURTHER_CLIENTS[object][0] === client ? 'complete' : 'store'
+  return object === 'lock' || client === completeClientOf(object) ? 'complete' : 'store'
 }

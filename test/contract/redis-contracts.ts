@@ -5,7 +5,7 @@ import { startMasters } from '../support/masters.js'
 import type { Run } from './bindings.js'
 import { CLIENTS, type ClientKind } from './clients.js'
 import { Harness } from './harness.js'
-import { CLIENT_NAMES, depthOf, FURTHER_CLIENTS, OBJECT_NAMES, PLAN, REACH, SAMPLE } from './plan.js'
+import { canBeSimulated, CLIENT_NAMES, depthOf, OBJECT_NAMES, PLAN, REACH, runOf } from './plan.js'
 import type { ClientName, ObjectName, TopologyName } from './plan.js'
 import { redLockRedisEnvironment } from './red-lock-environment.js'
 import { redLockFiveServersSuite } from './red-lock-five-servers.suite.js'
@@ -16,11 +16,6 @@ import { redLockSmokeTest, smokeTest } from './smoke.suite.js'
 import { SUITES } from './suites.js'
 import { restrictedWithoutTls, TOPOLOGIES, type Deployment } from './topologies.js'
 
-/** valkey-glide does its I/O in native code. */
-function canBeSimulated({ name }: ClientKind): boolean {
-  return name !== 'valkey-glide 2'
-}
-
 /** Returns a harness for the enclosing `describe` block, which is simulated if the client allows it. */
 export function redisHarness(
   client: ClientKind,
@@ -29,7 +24,7 @@ export function redisHarness(
 ): Harness {
   const open = () => Promise.resolve(redisEnvironment(client, deployment()))
   const cluster = topology === 'cluster'
-  if (!canBeSimulated(client)) return new Harness(open, { time: 'real', timedTests: false, cluster })
+  if (!canBeSimulated(client.name)) return new Harness(open, { time: 'real', timedTests: false, cluster })
   simulateRedis(deployment)
   return new Harness(open, { time: 'simulated', cluster })
 }
@@ -49,7 +44,7 @@ export function declareRedisContracts(
       smokeTest(`${topology} topology with ${title}`, () => client.open(deployment().entry))
     if (objects.length === 0) continue
     describe(`${topology} topology with ${title}`, () => {
-      const harness = redisHarness(client, topology, canBeSimulated(client) ? withoutTls : deployment)
+      const harness = redisHarness(client, topology, canBeSimulated(client.name) ? withoutTls : deployment)
       for (const object of objects)
         SUITES[object](harness, IS_FULL_MATRIX ? 'complete' : depthOf(object, client.name))
     })
@@ -59,8 +54,8 @@ export function declareRedisContracts(
 function plannedObjects(client: ClientName, topology: TopologyName, run: Run): readonly ObjectName[] {
   return OBJECT_NAMES.filter((object) => {
     const isPlanned = PLAN[object][CLIENT_NAMES.indexOf(client)] === topology
-    if (isPlanned && SAMPLE[object] === client) return run === 'integration'
-    if (isPlanned && FURTHER_CLIENTS[object].includes(client)) return run === 'deep'
+    const plannedRun = runOf(object, client)
+    if (isPlanned && plannedRun !== undefined) return run === plannedRun
     return run === 'full' && (IS_FULL_MATRIX || (isPlanned && IS_MATRIX_RUN))
   })
 }
@@ -75,7 +70,7 @@ export function declareRedLockContracts(run: Run): void {
         Promise.all(servers(3).map(({ port }) => client.open({ kind: 'server', port }))),
       )
     const isSampled = client.name === 'ioredis 6'
-    const isPlanned = IS_MATRIX_RUN ? canBeSimulated(client) : client.name === 'node-redis 6'
+    const isPlanned = IS_MATRIX_RUN ? canBeSimulated(client.name) : client.name === 'node-redis 6'
     if (run === 'integration' ? !isSampled : isSampled || !isPlanned) continue
     describe(`independent servers with ${client.name}`, () => {
       simulateRedis(() => ({ primaries: servers(5) }))

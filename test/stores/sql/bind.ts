@@ -2,6 +2,7 @@
 import { describe } from 'vitest'
 import { loadSqlDriver } from '../../../src/stores/sql/clients/connect.js'
 import type { Binders, Run } from '../../contract/bindings.js'
+import { briefSuite } from '../../contract/brief.suite.js'
 import { latencyEnvironmentsOn } from '../../contract/latency-environment.js'
 import type { ObjectName } from '../../contract/plan.js'
 import { simulatePostgres, startForSuite } from '../../contract/servers.js'
@@ -54,7 +55,7 @@ function objectsOn(db: keyof typeof DATABASES): readonly ObjectName[] {
   return SQL_OBJECTS.filter((object, i) => object === 'lock' || i % 2 === (db === 'mysql' ? 0 : 1))
 }
 
-/** MySQL and MariaDB run on real time. The gate has their other objects on SQLite, with the same engine. */
+/** MySQL and MariaDB run on real time. For their other objects, the gate has the brief suite on MariaDB. */
 function runOf(object: ObjectName, db: keyof typeof DATABASES): Run {
   return db === 'postgres' || object === 'lock' || object === 'semaphore' ? 'full' : 'deep'
 }
@@ -71,6 +72,10 @@ export const BINDERS: Binders<'sql'> = {
         depth: 'store',
       })
     }),
+  brief: (db) => {
+    const server = startForSuite(fastServer(db))
+    briefSuite(() => server().url)
+  },
   // Only `npm run test:clients` runs this.
   'each-client': (db) => {
     const server = startForSuite(fastServer(db))
