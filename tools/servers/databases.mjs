@@ -35,7 +35,12 @@ const VERSIONS = {
   'mysql-8.4': { versionPattern: /Ver 8\.4\./, sources: [condaSource('mysql-server=8.4')] },
   'mysql-9': {
     versionPattern: /Ver 9\./,
-    sources: [debianSource('mysql-server-core', 'sid'), condaSource('mysql-server=9')],
+    sources: [
+      debianSource('mysql-server-core', 'sid'),
+      condaSource('mysql-server=9'),
+      // No stable Debian has MySQL. Once sid has a later version, a machine without micromamba tests that one.
+      { ...debianSource('mysql-server-core', 'sid'), versionPattern: /Ver \d/ },
+    ],
   },
   'pgbouncer-1': { versionPattern: /PgBouncer 1\./, sources: [debianSource('pgbouncer', 'trixie')] },
   'pgpool-4.3': { versionPattern: /version 4\.3\./, sources: [debianSource('pgpool2', 'bookworm')] },
@@ -113,17 +118,18 @@ async function ensureVersion(name, env) {
   const programFolder = findVersion(name, env)
   if (programFolder !== undefined) return programFolder
   const request = createDownloadRequest(name, env)
-  const failureReasons = []
+  const failureReasons = new Set()
   for (const source of request.sources) {
     try {
-      await source.download(source, request)
+      const { versionPattern = request.versionPattern } = source
+      await source.download(source, { ...request, versionPattern })
       return join(request.target, source.folder)
     } catch (error) {
       if (error.name !== 'Error') throw error
-      failureReasons.push(error.message)
+      failureReasons.add(error.message)
     }
   }
-  throw new Error(failureReasons.join('; '))
+  throw new Error([...failureReasons].join('; '))
 }
 
 function createDownloadRequest(name, env) {
