@@ -6,7 +6,7 @@ import { simulateEachTest } from '../sim/each-test.js'
 import { IOREDIS_6, NODE_REDIS_6, open } from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
 import { openFixture, type RedisFixture } from './support/fixture.js'
-import { markHandled, OTHER_OWNER } from './support/helpers.js'
+import { markHandled, OTHER_OWNER, promptly } from './support/helpers.js'
 import { sends, loadScripts } from './support/requests.js'
 
 simulateEachTest()
@@ -208,6 +208,26 @@ test('an aborted acquire is removed from its unsent batch, and the other acquire
   expect(await held(fixture)).toBe(NAMES.length - 1)
   // If the acquire had been sent, undoing it would have left a tombstone.
   expect(await fixture.command('KEYS', '*orders:98*')).toEqual([])
+})
+
+test('a fair acquire that is aborted while it waits behind an unanswered batch takes no place in the queue', async () => {
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port }))
+  await holdfast.fairLock('first').using(() => undefined)
+  const gate = proxy.holdReplies()
+  const use = (name: string, signal?: AbortSignal) =>
+    holdfast.fairLock(name).using({ signal }, () => undefined)
+  const batch = Promise.all(['a', 'b', 'c'].map((name) => use(name)))
+  await gate.caught()
+  const controller = new AbortController()
+  const heldBack = Promise.allSettled([use('c', controller.signal), use('c')])
+  await fixture.command('PING')
+  controller.abort(new Error('enough'))
+  gate.release()
+  await batch
+  expect(await promptly(heldBack)).toMatchObject([{ status: 'rejected' }, { status: 'fulfilled' }])
 })
 
 test('aborting one acquire before its batch is sent does not affect the leases or tokens of the other acquires', async () => {

@@ -8,6 +8,7 @@ import { Gate, TrackedPromise } from '../../contract/concurrency.js'
 import { startForSuite } from '../../contract/servers.js'
 import { AdminClient } from '../../contract/sql-environment.js'
 import { eventually } from '../../support/eventually.js'
+import { answersSuite } from '../answers.suite.js'
 import { BUSY_SEMAPHORE_RACES } from './busy-semaphore-races.js'
 import { openFixture, POSTGRES, type DatabaseProfile } from './fixture.js'
 import { WAITLIST_RACES } from './waitlist-races.js'
@@ -159,4 +160,6 @@ export function raceFaults(profile: DatabaseProfile): void {
       if (profile === POSTGRES)
         declareRaces(BUSY_SEMAPHORE_RACES, { racers: () => stage().racers, overtake, sizes: [1] })
     })
+  // With one connection, the exchanges have the same order in every trial.
+  answersSuite(() => stage().fixture.server, { connections: 1 })
 }

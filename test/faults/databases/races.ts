@@ -11,7 +11,7 @@ import {
   type RecordReplace,
   type TickClaim,
 } from '../../../src/engine/operations/tick.js'
-import { connect, type Holdfast } from '../../../src/index.js'
+import { connect, type Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import { engineOf } from '../../contract/latency-environment.js'
 
 const HOUR_MS = 3_600_000
@@ -25,15 +25,16 @@ export interface Racers extends AsyncDisposable {
   readonly dead: Holdfast
 }
 
-/** Connects the processes. No lease is renewed and no call times out during a test. */
+/** With these options, no lease is renewed and no call times out during a test. */
+export const PATIENT: HoldfastOptions = {
+  lockWatchdogTimeout: HOUR_MS,
+  commandTimeout: 50_000,
+  unavailableAfter: 50_000,
+  identity: false,
+}
+
 export async function connectRacers(urls: Record<'slow' | 'fast' | 'others', string>): Promise<Racers> {
-  const open = (url: string) =>
-    connect(url, {
-      lockWatchdogTimeout: HOUR_MS,
-      commandTimeout: 50_000,
-      unavailableAfter: 50_000,
-      identity: false,
-    })
+  const open = (url: string) => connect(url, PATIENT)
   const observer = await open(urls.others)
   const [slow, fast, dead] = await Promise.all([open(urls.slow), open(urls.fast), open(urls.others)])
   const engine = engineOf(dead)

@@ -429,6 +429,43 @@ export function batchesOn(brand: DatabaseProfile): void {
 
     test.each<[string, (name: string) => Operation, ((name: string) => Operation)?]>([
       ['an acquire', acquire],
+      ["a reader's acquire", (name) => read(name, 'me')],
+      ['a release', release, acquire],
+      [
+        'a renewal',
+        (name) => ({ op: 'lock.renew', holds: [{ name, owner: 'me' }], ttlMs: 2 * HOUR_MS }),
+        acquire,
+      ],
+    ])(
+      '%s is not written if its caller gives up while a batch with other names is waiting for a connection',
+      async (title, operation, setUp) => {
+        const { cable, engine } = await openMetered()
+        const [kept, dropped] = [`${title} kept`, `${title} dropped`]
+        if (setUp) await executeAll(engine, [setUp(kept), setUp(dropped)])
+        const [keptRow, droppedRow] = [await fixture.row(kept), await fixture.row(dropped)]
+        // A listing takes the only connection without the batcher's knowledge.
+        const occupied = cable.holdReply(/./s)
+        const listing = engine.scanNames('none')[Symbol.asyncIterator]().next()
+        await occupied.reached
+        const delivery = newDelivery()
+        const results = Promise.allSettled([
+          engine.execute(operation(kept), newDelivery()),
+          engine.execute(operation(dropped), delivery),
+        ])
+        // This round trip lets the batcher dispatch.
+        await fixture.row(kept)
+        await new Promise((resolve) => setImmediate(resolve))
+        abandon(delivery)
+        expect(delivery.sends).toBe(0)
+        occupied.release()
+        await Promise.all([results, listing])
+        expect(await fixture.row(dropped)).toEqual(droppedRow)
+        expect(await fixture.row(kept)).not.toEqual(keptRow)
+      },
+    )
+
+    test.each<[string, (name: string) => Operation, ((name: string) => Operation)?]>([
+      ['an acquire', acquire],
       ['a renewal', (name) => ({ op: 'lock.renew', holds: [{ name, owner: 'me' }], ttlMs: 1_000 }), acquire],
       ['a count-down', (name) => ({ op: 'latch.countDown', name, request: 'r', requestMs: HOUR_MS })],
     ])(

@@ -2,9 +2,11 @@
 import { expect, test } from 'vitest'
 import { abandon, newDelivery } from '../../../../src/engine/engine.js'
 import type { Operation } from '../../../../src/engine/operations.js'
+import { tickNameOf } from '../../../../src/engine/operations/tick.js'
 import type { Holdfast } from '../../../../src/index.js'
 import { engineOf } from '../../../contract/latency-environment.js'
 import { startForSuite } from '../../../contract/servers.js'
+import { answersSuite } from '../../../faults/answers.suite.js'
 import { openFixture } from './fixture.js'
 
 const fixture = startForSuite(openFixture)
@@ -55,6 +57,36 @@ test.for(Object.entries(OPERATIONS))(
   },
 )
 
+test.for<[string, RegExp, (owner: string) => Operation]>([
+  [
+    'permit',
+    /\/leases/,
+    (owner) => ({ op: 'permits.acquire', name: 'permit', owner, leaseMs: 600_000, total: 1 }),
+  ],
+  [
+    'tick',
+    /holdfast_tick/,
+    (owner) => ({ op: 'tick.claim', name: tickNameOf('job'), owner, atMs: 1, toleranceMs: 0 }),
+  ],
+])(
+  'a request for a %s that is abandoned during its read leaves it to the next caller',
+  async ([, read, request]) => {
+    const { holdfast, cable } = await fixture().proxied()
+    await holdfast.permitSemaphore('permit').trySet(1)
+    const reply = cable.holdReply(read)
+    const delivery = newDelivery()
+    const result = Promise.allSettled([engineOf(holdfast).execute(request('a'.repeat(32)), delivery)])
+    await reply.reached
+    abandon(delivery)
+    expect(delivery.sends).toBe(0)
+    reply.release()
+    await result
+    expect(await engineOf(holdfast).execute(request('b'.repeat(32)), newDelivery())).toMatchObject({
+      outcome: 'granted',
+    })
+  },
+)
+
 test('a multi-lock that is refused one member and cannot release the other reports `unknown`', async () => {
   const { holdfast, cable } = await fixture().proxied({ zookeeper: { maxEphemeralBytes: 500 } })
   // Only the deletion names the node with its sequence number.
@@ -69,3 +101,5 @@ test('a multi-lock that is refused one member and cannot release the other repor
   await expect(result).rejects.toMatchObject({ outcome: 'unknown' })
   await fixture().untilNodes('granted', 0)
 })
+
+answersSuite(() => fixture().server, { lacks: ['mutex', 'semaphore'] })
