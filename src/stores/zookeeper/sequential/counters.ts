@@ -102,6 +102,8 @@ export class Counters {
         // The others have seen a state that may not be stored, so they run again.
         return [...settled, ...rejectAll(writers, error)]
       }
+      // The read has set no watch on the missing node, so the waiters must read it again.
+      if (previous.json === undefined) watch?.onChange()
       const needsCleanup = !persistent || (previous.json === undefined && state.expiresAtMs < Infinity)
       if (needsCleanup && json !== undefined) this.#scheduleCleanup(name, kind, state)
     }

@@ -4,6 +4,7 @@ import { SetMap } from '../../../util/set-map.js'
 type WakeUpListener = (notification: WakeNotification) => void
 
 interface SharedWatch {
+  /** Wakes the waiters, at most once. */
   readonly onChange: () => void
   /**
    * Records that the ZooKeeper watch is active, so that no duplicate is set. Call it after the server has
@@ -44,6 +45,7 @@ export class WakeUpDispatcher {
     let hasFired = false
     return {
       onChange: () => {
+        if (hasFired) return
         hasFired = true
         this.#activeWatchKeys.delete(key)
         this.notify(topic)

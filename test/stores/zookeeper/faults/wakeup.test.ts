@@ -174,3 +174,52 @@ test('observe() corrects the token of a leader that it saw before the token was 
   expect((await changes.next()).value).toMatchObject({ owner, token })
   await changes.return?.()
 })
+
+/** Requests permits through a proxy, and resolves once the callers are asleep. */
+async function startWaiters(name: string, requests: readonly number[]) {
+  const { holdfast, cable } = await fixture.proxied()
+  const semaphore = holdfast.permitSemaphore(name, { permits: 4 })
+  const causes = causesFor(name)
+  const waits = requests.map((permits) => semaphore.acquire(permits))
+  await eventually(() => causes.includes('resync'), 'the waiters have subscribed')
+  // An attempt takes two round trips, and replies arrive in order.
+  await semaphore.available()
+  await semaphore.available()
+  return { cable, causes, waits }
+}
+
+test.each([
+  ['refused', [3]],
+  ['granted', [2, 2]],
+])(
+  'a release wakes a waiter after an attempt that found no `leases` znode to watch and was %s',
+  async (outcome, requests) => {
+    // An unused semaphore has no such znode. The server also removes it whenever it finds it empty.
+    const rival = (await fixture.holdfast()).permitSemaphore(`unwatched-${outcome}`)
+    await rival.set(0)
+    const { cable, causes, waits } = await startWaiters(rival.name, requests)
+    const creation = cable.holdRequest(/leases\/_c_/)
+    await rival.set(4)
+    await creation.reached
+    const lease = await rival.acquire(2)
+    const deletion = outcome === 'refused' ? cable.holdRequest(/leases\/_c_/) : undefined
+    causes.length = 0
+    creation.release()
+    await (deletion?.reached ?? Promise.race(waits))
+    await lease.release()
+    deletion?.release()
+    await Promise.all(waits)
+    expect(new Set(causes)).toEqual(new Set(['message']))
+  },
+)
+
+test('a new total wakes a waiter that has restored a deleted total', async () => {
+  const rival = (await fixture.holdfast()).permitSemaphore('restored', { permits: 4 })
+  await rival.acquire(4)
+  const { causes, waits } = await startWaiters('restored', [1])
+  await fixture.other.delete('/restored/permits')
+  await eventually(async () => (await fixture.nodes('restored')).includes('permits'), 'the total is restored')
+  await rival.set(5)
+  await Promise.all(waits)
+  expect(causes).not.toContain('poll')
+})
