@@ -1,7 +1,12 @@
 import { systemClock } from '../../../util/clock.js'
 import { afterEventLoopTurns } from '../../../util/defer.js'
 
-const MAX_TURN_MS = 1
+const MIN_BUDGET_MS = 1
+/**
+ * Statements may run for this fraction of the previous turn's length. With a fixed budget, a slow event loop would run
+ * so few of them that renewals would wait behind the others until their leases expire.
+ */
+const BUDGET_FRACTION = 0.25
 /** Limits a turn even if fake timers have stopped the clock. */
 const MAX_STATEMENTS_PER_TURN = 16
 
@@ -14,6 +19,7 @@ export class Pacer {
   #turnEnd: Promise<void> | undefined
   #turnStartedAtMs = -Infinity
   #statementCount = 0
+  #budgetMs = MIN_BUDGET_MS
 
   /** Resolves when a batch may be sent. Yielding before that lets more items join it. */
   async beforeBatch(): Promise<void> {
@@ -31,13 +37,16 @@ export class Pacer {
   #startTurn(): void {
     this.#turnStartedAtMs = systemClock.now()
     this.#statementCount = 0
-    this.#turnEnd = afterEventLoopTurns(1).then(() => (this.#turnEnd = undefined))
+    this.#turnEnd = afterEventLoopTurns(1).then(() => {
+      this.#turnEnd = undefined
+      this.#budgetMs = Math.max(MIN_BUDGET_MS, (systemClock.now() - this.#turnStartedAtMs) * BUDGET_FRACTION)
+    })
   }
 
   #isTurnUsedUp(): boolean {
     return (
       this.#statementCount >= MAX_STATEMENTS_PER_TURN ||
-      systemClock.now() - this.#turnStartedAtMs >= MAX_TURN_MS
+      systemClock.now() - this.#turnStartedAtMs >= this.#budgetMs
     )
   }
 }

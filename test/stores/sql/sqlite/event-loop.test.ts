@@ -1,27 +1,33 @@
 /** SQLite's statements are synchronous, so work on many rows must be spread over turns of the event loop. */
-import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { PAGE_SIZE } from '../../../../src/stores/sql/dialects/dialect.js'
 import { LockFile } from '../../../../src/stores/sql/sqlite/file.js'
 import { systemClock } from '../../../../src/util/clock.js'
 import { connect, lockFileForTest, openRaw } from './lock-file.js'
 
+/** Only `recordTurns` advances the clock, so that the machine's load does not change the length of a turn. */
+let nowMs: number
+beforeEach(() => {
+  nowMs = Math.ceil(systemClock.now())
+  vi.spyOn(systemClock, 'now').mockImplementation(() => nowMs)
+})
 afterEach(() => void vi.restoreAllMocks())
 
 /** Makes each statement seem slow, and returns the number of rows that it read or wrote, by turn of the event loop. */
-function recordTurns(): readonly (readonly number[])[] {
+function recordTurns(otherWorkMs = 0): readonly (readonly number[])[] {
+  // Use up the turn that the set-up has begun.
+  nowMs += 1
   const turns: number[][] = []
   let currentTurn: number[] | undefined
   const endTurn = (): void => {
+    nowMs += otherWorkMs
     currentTurn = undefined
     immediate = setImmediate(endTurn)
   }
   let immediate = setImmediate(endTurn)
   onTestFinished(() => clearImmediate(immediate))
-  let aheadMs = 0
-  const now = systemClock.now.bind(systemClock)
-  vi.spyOn(systemClock, 'now').mockImplementation(() => now() + aheadMs)
   const record = (rowCount: number): void => {
-    aheadMs += 1
+    nowMs += 1
     if (currentTurn === undefined) turns.push((currentTurn = []))
     currentTurn.push(rowCount)
   }
@@ -123,4 +129,13 @@ test('waiters for many locks need many turns for their statements', async () => 
   // The check for dead holders reads the rows of all these locks, every 100 ms.
   await expect.poll(() => Math.max(...turns.flat())).toBeGreaterThanOrEqual(PAGE_SIZE / 2)
   expect(Math.max(...turns.flat())).toBeLessThanOrEqual(PAGE_SIZE)
+})
+
+test('a slow event loop runs several statements per turn, so that renewals do not fall behind', async () => {
+  const holdfast = await connect(lockFileForTest().url, { identity: false })
+  const lease = await holdfast.fairLock('held').acquire()
+  const turns = recordTurns(20)
+  for (let i = 0; i < 40; i++) await lease.extend(60_000)
+  expect(turns.flat().length / turns.length).toBeGreaterThan(3)
+  expect(Math.max(...turns.map((turn) => turn.length))).toBeLessThan(10)
 })

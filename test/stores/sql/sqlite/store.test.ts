@@ -134,10 +134,12 @@ test.for([
   ['stands still', 0, 16],
   ['shows that statements are slow', 1, 1],
 ] as const)('a loop of locks lets the event loop run if the clock %s', async ([, stepMs, writesPerTurn]) => {
-  const lock = (await connect(lockFileForTest().url, { identity: false })).lock('job')
-  await lock.using(() => undefined)
+  // The length of a turn sets the budget of the next, so the set-up must not run in real time either.
   let nowMs = Math.ceil(systemClock.now())
   vi.spyOn(systemClock, 'now').mockImplementation(() => nowMs)
+  const lock = (await connect(lockFileForTest().url, { identity: false })).lock('job')
+  await lock.using(() => undefined)
+  nowMs += 1
   const write = Reflect.get(LockFile.prototype, 'write')
   let [writes, maxWrites] = [0, 0]
   vi.spyOn(LockFile.prototype, 'write').mockImplementation(function (this: LockFile, ...args) {
