@@ -50,7 +50,14 @@ const NODE_REDIS_4_FILES = [
     .filter((file) => file.endsWith('.test.ts') && !/cluster|sentinel/.test(file))
     .map((file) => `test/faults/${file}`),
 ]
-const DATABASE_FILES = ['/each-client.', '/connections.', '/address.', '/confirm.', '/sql-guard.']
+const DATABASE_FILES = [
+  '/each-client.',
+  '/connections.',
+  '/address.',
+  '/confirm.',
+  '/sql-guard.',
+  '/pg-query.',
+]
 const SQLITE_FILES = ['/contract-1.', '/store.', '/bad-files.', '/dead-holders.', '/processes.']
 /** What the oldest releases cannot do, by a pattern for the titles of the tests. */
 const REDIS_GAPS = {
@@ -167,7 +174,7 @@ async function testNodeRedis4(age) {
 }
 
 async function testDatabases(age) {
-  const servers = ['postgres', 'mariadb']
+  const servers = ['postgres', 'mariadb', 'pgbouncer']
   for (const server of servers) await ensureDatabase(server)
   const folders = installClients(['pg', 'postgres', 'mysql2', 'mariadb'], age)
   await runWithClients(folders, [
