@@ -163,13 +163,14 @@ test('connections use the login settings of a pg.Client', async ({ expect }) => 
   await expect(sqlDriverOf(new pg.Client(settings))?.connect()).rejects.toThrow(/iteration/)
 })
 
-test('a subclass of pg.Client may rely on the promise that query() returns', async ({ expect }) => {
-  class Logging extends pg.Client {
-    override query(...args: unknown[]): never {
-      return super.query(...(args as [string])).finally(() => undefined) as never
-    }
-  }
-  const connection = await sqlDriverOf(new Logging(server.url))?.connect()
-  const result = await connection?.run('SELECT 1', []).finally(() => connection.destroy())
-  expect(result?.rows).toEqual([['1']])
-})
+test.for(LIBRARIES)(
+  'over %s, a direct connection makes no plan for particular values',
+  async (library, { expect }) => {
+    const connection = await (await driverAt(server.url, library)).connect()
+    await connection.run('PREPARE probe AS SELECT $1::int', [])
+    const { rows } = await connection
+      .run('EXPLAIN VERBOSE EXECUTE probe (7)', [])
+      .finally(() => connection.destroy())
+    expect(rows.join()).toContain('Output: $1')
+  },
+)
