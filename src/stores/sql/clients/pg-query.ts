@@ -5,7 +5,7 @@ import { hasMethods, isObject } from '../../../util/objects.js'
 /** The part of a pg client that sends statements. */
 export interface QueryClient {
   readonly connection: unknown
-  query(query: CustomQuery): unknown
+  query(query: CustomQuery, callback: Callback): void
   query(query: object): Promise<Result>
   query(query: object, values: undefined, callback: Callback): void
 }
@@ -55,7 +55,8 @@ export function createPgSender(client: QueryClient): (statement: Statement) => P
       const onResult = ({ rows, rowCount }: Result): void => resolve({ rows, count: rowCount ?? 0 })
       const callback: Callback = (error, result) => (error ? reject(error) : onResult(result))
       if (client.query === unwrappedQuery) {
-        client.query(new CustomQuery(statement, fieldsByName, callback))
+        // Sentry rewrites pg's own method, and needs the callback as an argument to time the statement.
+        client.query(new CustomQuery(statement, fieldsByName), callback)
         return
       }
       const query = { ...statement, ...QUERY_SETTINGS }
@@ -67,8 +68,8 @@ export function createPgSender(client: QueryClient): (statement: Statement) => P
 }
 
 /**
- * A wrapper of `query()` would break a custom query by copying it, as OpenTelemetry does to add a comment. We recognise
- * pg's own method by the field `_queryable`, which it reads.
+ * A wrapper of `query()` would break a custom query by copying it, as OpenTelemetry does to add a comment. So the method
+ * must read pg's private field `_queryable`. Only pg does that, and wrappers that work on its queue, such as X-Ray's.
  */
 function acceptsCustomQuery(client: QueryClient): boolean {
   const { connection } = client
@@ -88,17 +89,16 @@ class CustomQuery {
   /** pg reads these two to record that the statement is prepared. */
   readonly name: string | undefined
   readonly text: string
-  /** pg wraps this if the address has a `query_timeout`. */
-  callback: Callback
+  /** Set by pg. */
+  callback: Callback | undefined
   readonly #values: readonly SqlValue[]
   readonly #fieldsByName: Map<string, Fields>
   readonly #result: { rows: unknown[][]; rowCount: number } = { rows: [], rowCount: 0 }
   #fields: Fields | undefined
 
-  constructor({ name, text, values }: Statement, fieldsByName: Map<string, Fields>, callback: Callback) {
+  constructor({ name, text, values }: Statement, fieldsByName: Map<string, Fields>) {
     this.name = name
     this.text = text
-    this.callback = callback
     this.#values = values.map((value) => (typeof value === 'number' ? String(value) : value))
     this.#fieldsByName = fieldsByName
     this.#fields = name === undefined ? undefined : fieldsByName.get(name)
@@ -130,12 +130,12 @@ class CustomQuery {
   }
 
   handleError(error: Error): void {
-    this.callback(error, this.#result)
+    this.callback?.(error, this.#result)
   }
 
   /** Only now is the statement committed. The commit can fail after its rows have arrived. */
   handleReadyForQuery(): void {
-    this.callback(null, this.#result)
+    this.callback?.(null, this.#result)
   }
 }
 

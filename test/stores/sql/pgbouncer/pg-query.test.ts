@@ -98,6 +98,23 @@ test("a client whose connection lacks a method gets pg's own query", () => {
   expect(queue).toEqual([expect.any(pg.Query)])
 })
 
+test("code that is inserted into pg's own method can wrap the callback of a custom query", async () => {
+  const finished: unknown[] = []
+  class Rewritten extends pg.Client {
+    declare _queryable: boolean
+    override query(query: unknown, callback?: unknown): never {
+      if (!this._queryable || typeof callback !== 'function') return super.query(query as string) as never
+      super.query(query as string, (...args) => {
+        finished.push(query)
+        Reflect.apply(callback, undefined, args)
+      })
+      return query as never
+    }
+  }
+  await (await open(Rewritten, server().url)).run('SELECT 1', [])
+  expect(finished.at(-1)).toMatchObject({ text: 'SELECT 1' })
+})
+
 test('OpenTelemetry traces the statements of a connection that was opened before it', async () => {
   class Client extends pg.Client {}
   const connection = await open(Client, server().url)
