@@ -60,9 +60,6 @@ const PARAMETERS: readonly SessionParameter[] = [
   // Disable JIT compilation. With `enable_seqscan` off, an unavoidable sequential scan gets such a high cost
   // estimate that it would trigger a slow compilation.
   { name: 'jit', value: 'off', unsuitable: /^on$/, directOnly: true },
-  // Plan each statement once. By default, a new connection plans it six times, which delays calls whenever the
-  // connections are replaced. Our statements use the primary key, whatever their values.
-  { name: 'plan_cache_mode', value: 'force_generic_plan', unsuitable: /^auto$/, directOnly: true },
 ]
 
 /**

@@ -162,15 +162,3 @@ test('connections use the login settings of a pg.Client', async ({ expect }) => 
   const settings = { connectionString: server.url, scramMaxIterations: 1 }
   await expect(sqlDriverOf(new pg.Client(settings))?.connect()).rejects.toThrow(/iteration/)
 })
-
-test.for(LIBRARIES)(
-  'over %s, a direct connection makes no plan for particular values',
-  async (library, { expect }) => {
-    const connection = await (await driverAt(server.url, library)).connect()
-    await connection.run('PREPARE probe AS SELECT $1::int', [])
-    const { rows } = await connection
-      .run('EXPLAIN VERBOSE EXECUTE probe (7)', [])
-      .finally(() => connection.destroy())
-    expect(rows.join()).toContain('Output: $1')
-  },
-)
