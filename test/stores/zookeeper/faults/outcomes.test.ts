@@ -6,7 +6,7 @@ import { tickNameOf } from '../../../../src/engine/operations/tick.js'
 import type { Holdfast } from '../../../../src/index.js'
 import { engineOf } from '../../../contract/latency-environment.js'
 import { startForSuite } from '../../../contract/servers.js'
-import { answersSuite } from '../../../faults/answers.suite.js'
+import { answersSuite } from '../../../faults/answers.js'
 import { openFixture } from './fixture.js'
 
 const fixture = startForSuite(openFixture)
