@@ -2,13 +2,14 @@ import { expect, test } from 'vitest'
 import { Interrupt } from '../../../../src/lease/commands/interrupt.js'
 import { NestedQueue } from '../../../../src/lease/hold/nested-queue.js'
 import { ManualClock } from '../../../../src/util/clock.js'
+import { startProcessorTimer } from '../../../support/processor-time.js'
 
 test('emptying a queue of 100,000 callers takes about as much processor time as filling it', () => {
   const queue = new NestedQueue(new ManualClock(), true)
   const costOf = (step: () => unknown): number => {
-    const before = process.cpuUsage()
+    const elapsed = startProcessorTimer()
     for (let i = 0; i < 100_000; i++) step()
-    return process.cpuUsage(before).user
+    return elapsed()
   }
   const filling = costOf(() => queue.enter(new Interrupt(), Infinity))
   expect(costOf(() => queue.leave())).toBeLessThan(3 * filling)

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { createFixture } from './reserver-fixture.js'
+import { startProcessorTimer } from '../../../support/processor-time.js'
 
 /** Returns the processor time of a batch of small requests, while `blocked` larger ones wait ahead of them. */
 async function costBehind(blocked: number): Promise<number> {
@@ -9,11 +10,11 @@ async function costBehind(blocked: number): Promise<number> {
   await semaphore.acquire(2)
   for (let i = 0; i < blocked; i++) semaphore.acquire(4).catch(() => undefined)
   await clock.advance(0)
-  const before = process.cpuUsage()
+  const elapsed = startProcessorTimer()
   await Promise.all(Array.from({ length: 1_000 }, () => semaphore.using(2, () => undefined)))
-  const { user } = process.cpuUsage(before)
+  const cost = elapsed()
   await holdfast.close({ drain: 0 })
-  return user
+  return cost
 }
 
 test('the processor time of a grant does not grow with the number of requests that do not fit', async () => {

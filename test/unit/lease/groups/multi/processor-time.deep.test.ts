@@ -1,17 +1,18 @@
 import { expect, it } from 'vitest'
 import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
 import { runtimeFixture } from '../../../../support/intercepting-engine.js'
+import { startProcessorTimer } from '../../../../support/processor-time.js'
 
 /** Starts `count` transfers among half as many accounts, and returns the processor time for each. */
 async function costOf(count: number): Promise<number> {
   const { lock, runtime } = runtimeFixture()
   let state = 1
   const account = () => lock(`account:${(state = (state * 48_271) % 2_147_483_647) % (count / 2)}`)
-  const before = process.cpuUsage()
+  const elapsed = startProcessorTimer()
   await Promise.all(
     Array.from({ length: count }, () => new MultiLockImpl(runtime, [account(), account()]).using(() => 0)),
   )
-  return process.cpuUsage(before).user / count
+  return elapsed() / count
 }
 
 it('processor time grows about linearly from 200 to 2,000 simultaneous multi-locks', async () => {
