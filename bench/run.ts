@@ -6,7 +6,7 @@ import { ensureDependencies } from '../tools/dependencies.mjs'
 import { CASES } from './cases/index.js'
 import { labelOf } from './contenders/index.mjs'
 import { formatTable, writePage } from './page/page.js'
-import { describeSetup, formatFile, saveResult } from './page/results.js'
+import { describeSetup, formatFile, readVersion, saveResult } from './page/results.js'
 import type { BenchContext, Case, Workload } from './support/case.js'
 
 const ROUNDS = 5
@@ -78,9 +78,10 @@ async function runWorkload(benchCase: Case, { title, measure }: Workload): Promi
   const table = await measure(bench)
   showProgress('')
   console.log(`${benchCase.title}\n\n${await formatFile('table.md', formatTable(title, table))}`)
+  if (!values.publish) return
   const date = new Date().toISOString().slice(0, 10)
-  if (values.publish)
-    await saveResult(benchCase, { title, date, setup: await describeSetup(server), ...table })
+  const setup = await describeSetup(server)
+  await saveResult(benchCase, { title, date, version: readVersion(), setup, ...table })
 }
 
 async function main(): Promise<void> {

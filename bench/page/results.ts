@@ -12,11 +12,18 @@ export const ROOT = new URL('../../', import.meta.url)
 export interface Result extends Table {
   readonly title: string
   readonly date: string
+  /** The version of Holdfast. */
+  readonly version: string
   readonly setup: string
 }
 
 function readJson(path: string): unknown {
   return JSON.parse(readFileSync(new URL(path, ROOT), 'utf8'))
+}
+
+/** Returns the version of the package in a folder, which is Holdfast's own by default. */
+export function readVersion(folder = '.'): string {
+  return (readJson(`${folder}/package.json`) as { version: string }).version
 }
 
 /** Formats a file as the repository's format check expects, and wraps its paragraphs. */
@@ -51,7 +58,7 @@ export async function saveResult(benchCase: Case, result: Result): Promise<void>
 export async function describeSetup(server: RedisServer): Promise<string> {
   const redisVersion = /^redis_version:(\S+)/m.exec(String(await server.send('INFO', 'server')))?.[1]
   const clients = ['ioredis', 'redis', 'pg', 'mysql2'].map(
-    (name) => `${name}@${(readJson(`node_modules/${name}/package.json`) as { version: string }).version}`,
+    (name) => `${name}@${readVersion(`node_modules/${name}`)}`,
   )
   const { dependencies } = readJson('bench/package.json') as { dependencies: Record<string, string> }
   const peers = Object.entries(dependencies)

@@ -22,6 +22,12 @@ test('docs/design/benchmarks.md is generated from a result for every workload', 
   expect(readPage('docs/design/benchmarks.md').text).toBe(await generatePage())
 })
 
+test('the page names the version beside each date', async () => {
+  const page = await generatePage()
+  const dates = page.match(/\d{4}-\d\d-\d\d/g) ?? []
+  expect(page.match(/\d{4}-\d\d-\d\d\s\(Holdfast\s\d+\.\d+\.\d+\)/g)).toHaveLength(dates.length)
+})
+
 test('a new result replaces only that of its own workload', () => {
   const measure = () => Promise.reject(new Error('this case is never run'))
   const benchCase: Case = {
@@ -30,7 +36,14 @@ test('a new result replaces only that of its own workload', () => {
     description: '',
     workloads: ['a', 'b'].map((title) => ({ title, measure })),
   }
-  const result = (title: string, date: string): Result => ({ title, date, setup: '', columns: [], rows: [] })
+  const result = (title: string, date: string): Result => ({
+    title,
+    date,
+    version: '',
+    setup: '',
+    columns: [],
+    rows: [],
+  })
   const published = [result('a', 'old'), result('b', 'old'), result('renamed', 'old')]
   expect(replaceResult(benchCase, published, result('b', 'new'))).toEqual([
     result('a', 'old'),
