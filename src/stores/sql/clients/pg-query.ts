@@ -5,9 +5,8 @@ import { hasMethods, isObject } from '../../../util/objects.js'
 /** The part of a pg client that sends statements. */
 export interface QueryClient {
   readonly connection: unknown
-  query(query: CustomQuery, callback: Callback): void
   query(query: object): Promise<Result>
-  query(query: object, values: undefined, callback: Callback): void
+  query(query: object, callback: Callback): void
 }
 
 /** The part of pg's connection that a custom query uses. */
@@ -48,33 +47,35 @@ const QUERY_SETTINGS = {
 /** Returns a function that sends a statement with the extended protocol. */
 export function createPgSender(client: QueryClient): (statement: Statement) => Promise<StatementResult> {
   // Instrumentation may replace the method later.
-  const unwrappedQuery: unknown = acceptsCustomQuery(client) && Reflect.get(client, 'query')
+  const originalQuery: unknown = Reflect.get(client, 'query')
+  const wasWrapped = isWrapper(originalQuery)
+  const isCustom = acceptsCustomQuery(client.connection)
   const fieldsByName = new Map<string, Fields>()
   return (statement) =>
     new Promise((resolve, reject) => {
       const onResult = ({ rows, rowCount }: Result): void => resolve({ rows, count: rowCount ?? 0 })
-      const callback: Callback = (error, result) => (error ? reject(error) : onResult(result))
-      if (client.query === unwrappedQuery) {
-        // Sentry rewrites pg's own method, and needs the callback as an argument to time the statement.
-        client.query(new CustomQuery(statement, fieldsByName), callback)
+      // A wrapper may rely on getting a promise, or copy the query, as OpenTelemetry does to add a comment.
+      if (wasWrapped || client.query !== originalQuery) {
+        client
+          .query({ ...statement, ...QUERY_SETTINGS })
+          .then(onResult)
+          .catch(reject)
         return
       }
-      const query = { ...statement, ...QUERY_SETTINGS }
-      // A wrapper that does not declare pg's third parameter, the callback, may rely on getting a promise. Otherwise
-      // avoid pg's promise, whose closure V8 allocates as long-lived. It keeps the query until a full collection.
-      if (client.query.length < 3) client.query(query).then(onResult).catch(reject)
-      else client.query(query, undefined, callback)
+      const query = isCustom ? new CustomQuery(statement, fieldsByName) : { ...statement, ...QUERY_SETTINGS }
+      // pg's promise has a closure that V8 allocates as long-lived, which keeps the query until a full collection. The
+      // callback must be an argument for Sentry, which rewrites pg's own method to time the statement.
+      client.query(query, (error, result) => (error ? reject(error) : onResult(result)))
     })
 }
 
-/**
- * A wrapper of `query()` would break a custom query by copying it, as OpenTelemetry does to add a comment. So the method
- * must read pg's private field `_queryable`. Only pg does that, and wrappers that work on its queue, such as X-Ray's.
- */
-function acceptsCustomQuery(client: QueryClient): boolean {
-  const { connection } = client
+/** pg's own `query()` reads its private field `_queryable`. So does X-Ray's wrapper, which accepts custom queries. */
+function isWrapper(query: unknown): boolean {
+  return !Function.prototype.toString.call(query).includes('._queryable')
+}
+
+function acceptsCustomQuery(connection: unknown): boolean {
   return (
-    Function.prototype.toString.call(Reflect.get(client, 'query')).includes('._queryable') &&
     isObject(connection) &&
     isObject(connection['parsedStatements']) &&
     hasMethods(connection, ['parse', 'bind', 'describe', 'execute', 'sync'])

@@ -34,8 +34,10 @@ const CLIENTS: Record<string, typeof pg.Client> = {
   'a plain client': pg.Client,
   OpenTelemetry: instrument(class extends pg.Client {}),
   'a wrapper that relies on the promise': class extends pg.Client {
-    override query(...args: unknown[]): never {
-      return super.query(...(args as [string])).finally(() => undefined) as never
+    override query(query: unknown, values?: unknown, callback?: unknown): never {
+      return super
+        .query(...([query, values, callback] as unknown as [string]))
+        .finally(() => undefined) as never
     }
   },
   'a wrapper that copies the query': class extends pg.Client {
