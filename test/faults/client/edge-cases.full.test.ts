@@ -1,7 +1,5 @@
 /** Inferred faults in the Redis client and Node.js (numbers starting with I in the catalogue). */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import type { Redis } from 'ioredis'
 import { describe, expect, test } from 'vitest'
 import { Holdfast, ManualClock, type AcquireOptions, type Lease } from '../../../src/index.js'
@@ -17,6 +15,7 @@ import {
 import { eventually } from '../../support/eventually.js'
 import { openFixture, type RedisFixture } from '../support/fixture.js'
 import { REAL_TIME_LEASE_MS, SHORT_LEASE_MS, untilRenewed } from '../support/helpers.js'
+import { collectGarbage } from '../../support/processor-time.js'
 
 simulateEachTest()
 
@@ -261,8 +260,6 @@ test('fault I9: disposing of an expired lease does not hide the error thrown in 
 
 test('fault I10: a lease that the application never releases ends after maxHold', async () => {
   await using fixture = await openFixture()
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as () => void
   const renewed = fixture.record('holdfast:renew:ok')
   const lost = fixture.record('holdfast:lost')
   const holdfast = fixture.holdfast({ lockWatchdogTimeout: SHORT_LEASE_MS, maxHold: 2_400 })
@@ -271,7 +268,7 @@ test('fault I10: a lease that the application never releases ends after maxHold'
     return new WeakRef(lease)
   }
   const dropped = await drop()
-  collect()
+  collectGarbage()
   expect(dropped.deref()?.held ?? true).toBe(true)
   await fixture.untilGone(NAME)
   expect(renewed.length).toBeGreaterThan(1)

@@ -9,8 +9,6 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import { Connections } from '../../../../src/stores/sql/connections/connections.js'
@@ -29,6 +27,7 @@ import { eventually } from '../../../support/eventually.js'
 import { requirePosix } from '../../../support/requirements.js'
 import { MetricsCollector } from '../../../unit/otel/metrics-collector.js'
 import { connect, lockFileForTest, openRaw } from './lock-file.js'
+import { collectGarbage } from '../../../support/processor-time.js'
 
 const NEVER_MS = 600_000
 
@@ -41,8 +40,6 @@ test('the table can be named excluded, like an alias in the statements', async (
 })
 
 test('a file is closed after its last user, so that it can be backed up or deleted', async () => {
-  setFlagsFromString('--expose-gc')
-  const collectGarbage = runInNewContext('gc') as () => void
   const { path, url } = lockFileForTest()
   const holdfast = await connect(url)
   await holdfast.fencedLock('job').using(() => undefined)
