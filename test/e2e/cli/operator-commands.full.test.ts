@@ -104,7 +104,7 @@ test("`holdfast free` reports a writer's read lock that remains, and frees it wh
   const { read, write } = holder.readWriteLock('nested')
   await read.acquire({ within: await write.acquire() })
   const { code, err } = await type('free', '--yes', 'nested')
-  expect(code).toBe(0)
+  expect(code, err).toBe(0)
   expect(err).toContain("'nested' was released, but its read lock is now held by ")
   expect((await type('free', '--yes', 'nested')).err).toContain("'nested' is free")
 })
