@@ -276,6 +276,37 @@ test('aborting one acquire does not fail the rest of its batch, even across a re
   expect(answers.map(({ status }) => status)).toEqual([...names.slice(1).map(() => 'fulfilled'), 'rejected'])
 })
 
+test('an acquire that is aborted before its batch gets NOSCRIPT is not resent with the others', async () => {
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast({}, fixture.ioredis({ port: proxy.port }))
+  await holdfast.lock('first').using(() => undefined)
+  await fixture.command('SCRIPT', 'FLUSH')
+  const gate = proxy.holdRequests(sends('acquire', 'aborted'))
+  const controller = new AbortController()
+  const others = Promise.all(['a', 'b'].map((name) => holdfast.lock(name).acquire()))
+  const aborted = holdfast.lock('aborted').acquire({ signal: controller.signal })
+  await gate.caught()
+  controller.abort(new Error('enough'))
+  await expect(aborted).rejects.toThrow('enough')
+  gate.release()
+  await others
+  expect(proxy.count(sends('acquire', 'aborted'))).toBe(1)
+})
+
+test.for([
+  ['released', 'the client resends them after a lost reply'],
+  ['stolen', 'their locks were deleted'],
+])('batched releases that find no lock return "%s" if %s', async ([outcome]) => {
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const proxy = await fixture.proxy()
+  const leases = await takeAll(fixture.holdfast({}, fixture.ioredis({ port: proxy.port })), 'lock')
+  if (outcome === 'stolen') await fixture.command('DEL', ...NAMES)
+  else proxy.dropReply('EVALSHA')
+  expect(await Promise.all(leases.map((lease) => lease.release()))).toEqual(NAMES.map(() => outcome))
+})
+
 test('batched releases do not return "stolen" when their script fails part-way', async () => {
   await using fixture = await openFixture()
   await fixture.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '-del', '&*', '~*')

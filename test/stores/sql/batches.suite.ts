@@ -481,6 +481,21 @@ export function batchesOn(brand: DatabaseProfile): void {
       },
     )
 
+    test('the operations of a batch count as sent if the connection breaks before its reply', async () => {
+      const { cable, engine } = await openMetered()
+      await executeAll(engine, [acquire('prepared 0'), acquire('prepared 1')])
+      // PostgreSQL receives only the parameters of a prepared statement.
+      const reply = cable.holdReply(/insert|cut 0/i)
+      const deliveries = times(2, newDelivery)
+      const results = Promise.allSettled(
+        deliveries.map((delivery, i) => engine.execute(acquire(`cut ${i}`), delivery)),
+      )
+      await reply.reached
+      cable.cutClients()
+      expect(await results).toMatchObject(times(2, () => ({ reason: { outcome: 'unknown' } })))
+      expect(deliveries.map(({ sends }) => sends)).toEqual([1, 1])
+    })
+
     test('a write lease of the maximum length is not shortened by a nested read', async () => {
       const lock = fixture.holdfast().readWriteLock('longest')
       const lease = await lock.write.acquire({ leaseTime: Number.MAX_SAFE_INTEGER })

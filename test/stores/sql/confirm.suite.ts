@@ -11,6 +11,7 @@ import type { DatabaseFixture, DatabaseProfile } from '../../faults/databases/fi
 import { startTcpProxy } from '../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shapes.js'
+import { eventually } from '../../support/eventually.js'
 import { collectWarnings } from './warnings.js'
 
 /** An application connection that runs transactions. */
@@ -135,6 +136,19 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
       await expect(confirming).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
       await user.run('ROLLBACK')
       expect(lease.held).toBe(false)
+    })
+
+    test('excuses a later expiry in using() only if its last call succeeded', async () => {
+      const work = holdfastOf()
+        .lock('twice')
+        .using({ leaseTime: 3_000 }, async (lease) => {
+          await user.run('BEGIN')
+          await lease.confirm(inTransaction)
+          await user.run('COMMIT')
+          await expect(lease.confirm(inTransaction)).rejects.toThrow(/transaction/)
+          await eventually(() => !lease.held, 'the lease has expired')
+        })
+      await expect(work).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
     })
 
     test('rejects outside a transaction', async () => {

@@ -2,12 +2,14 @@
 import { expect, it } from 'vitest'
 import type { Lease } from '../../../src/lease/hold/lease.js'
 import { ClosedError } from '../../../src/errors.js'
+import { collectEvents } from '../../contract/events.js'
 import {
   lockInOtherProcess,
   neverReply,
   runtimeFixture,
   trackPromise,
 } from '../../support/intercepting-engine.js'
+import { deliverDuplicate, interceptOnce, requestsOf, resent } from '../../support/interceptors.js'
 
 it.each([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12])(
   'acquire() either returns a lease or leaves the lock free when its signal aborts %i microtasks after the grant',
@@ -96,3 +98,69 @@ it("release() returns 'expired', not 'stolen', if it finds another owner after t
   }
   expect(await lease.release()).toBe('expired')
 })
+
+it.for([
+  ['released', 0],
+  ['unknown', 1_000],
+] as const)(
+  "a resent release that finds no owner returns '%s' after %i ms of a 1 s lease",
+  async ([outcome, elapsedMs]) => {
+    const { clock, engine, lock } = runtimeFixture()
+    const lease = await lock().acquire({ leaseTime: 1_000 })
+    engine.interceptor = (operation, run, delivery) => run().then(() => resent(operation, run, delivery))
+    clock.block(elapsedMs)
+    expect(await lease.release()).toBe(outcome)
+  },
+)
+
+it('an outer lease that is released first is no longer held, and the nested one keeps the lock', async () => {
+  const { lock } = runtimeFixture()
+  const outer = await lock().acquire()
+  const nested = await lock().acquire({ within: outer })
+  expect(await outer.release()).toBe('still-held')
+  expect([outer.held, nested.held, await lock().isLocked()]).toEqual([false, true, true])
+})
+
+it('a nested release reports an expiry, even if the store still has the lock', async () => {
+  const { clock, engine, lock } = runtimeFixture()
+  const outer = await lock().acquire({ leaseTime: 1_000 })
+  const nested = await lock().acquire({ within: outer, leaseTime: 1_000 })
+  await clock.advance(nested.remaining)
+  expect(await lock().isLocked()).toBe(true)
+  expect(await nested.release()).toBe('expired')
+  expect(requestsOf(engine, 'lock.leave')).toEqual([])
+})
+
+it('a late duplicate of a resent acquire does not take the lock again after its release', async () => {
+  const { engine, lock } = runtimeFixture()
+  interceptOnce(engine, 'lock.acquire', resent)
+  await lock().using(() => undefined)
+  await deliverDuplicate(engine, 'lock.acquire')
+  expect(await lock().isLocked()).toBe(false)
+})
+
+it('a release does not overtake an extend() that is in flight', async () => {
+  const { clock, engine, lock } = runtimeFixture()
+  const lease = await lock().acquire()
+  interceptOnce(engine, 'lock.renew', neverReply)
+  trackPromise(lease.extend(60_000))
+  const releasing = trackPromise(lease.release())
+  await clock.advance(100)
+  expect(requestsOf(engine, 'lock.release')).toEqual([])
+  await clock.advance(10_000)
+  expect(releasing.value).toBe('released')
+})
+
+it.for(['holdfast:lost', 'holdfast:release'] as const)(
+  '%s reports the time since the grant',
+  async (channel) => {
+    const { clock, lock } = runtimeFixture()
+    const reports = collectEvents(channel, 'timed')
+    await clock.advance(5_000)
+    const lease = await lock('timed').acquire({ leaseTime: 1_000 })
+    clock.block(2_000)
+    expect(lease.held).toBe(false)
+    await lease.release()
+    expect(reports).toMatchObject([{ held: 2_000 }])
+  },
+)

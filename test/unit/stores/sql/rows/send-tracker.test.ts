@@ -1,7 +1,11 @@
 /** A lease counts from `firstSentAtMs`, so that time must never be later than a write that may have taken effect. */
 import { expect, test } from 'vitest'
 import { newDelivery } from '../../../../../src/engine/engine.js'
-import { SendTracker, StatementTracker } from '../../../../../src/stores/sql/rows/send-tracker.js'
+import {
+  SendTracker,
+  StatementTracker,
+  type StatementRole,
+} from '../../../../../src/stores/sql/rows/send-tracker.js'
 import { ManualClock } from '../../../../../src/util/clock.js'
 
 test.for([
@@ -46,4 +50,24 @@ test.for([
   const deliveries = [newDelivery(), { ...newDelivery(), abandoned: true }]
   const requests = deliveries.map((delivery) => ({ tracker: new SendTracker(delivery, new ManualClock()) }))
   expect(new StatementTracker(requests, role).wasDropped).toBe(wasDropped)
+})
+
+test('an operation counts as sent for as long as one of its writes may have been applied', () => {
+  const delivery = newDelivery()
+  const tracker = new SendTracker(delivery, new ManualClock())
+  const send = (role: StatementRole): StatementTracker => {
+    const statement = new StatementTracker([{ tracker }], role)
+    statement.recordSend()
+    return statement
+  }
+  const read = send('read')
+  expect([tracker.hasWritten, delivery.sends]).toEqual([false, 0])
+  const [first, second] = [send('write'), send('write')]
+  for (const statement of [read, first, first]) statement.recordNoWrite()
+  expect([tracker.hasWritten, delivery.sends]).toEqual([true, 1])
+  second.recordNoWrite()
+  expect([tracker.hasWritten, delivery.sends]).toEqual([false, 0])
+  second.recordSend()
+  delivery.abandoned = true
+  expect([second.wasDropped, delivery.sends]).toEqual([false, 1])
 })
