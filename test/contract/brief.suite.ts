@@ -19,6 +19,7 @@ const EXCLUSIVE: Readonly<Record<string, (holdfast: Holdfast, name: string) => A
   'spin lock': (holdfast, name) => holdfast.spinLock(name),
   'write lock': (holdfast, name) => holdfast.readWriteLock(name).write,
   'multi-lock': (holdfast, name) => holdfast.multiLock([holdfast.lock(name), holdfast.mutex(`${name} 2`)]),
+  'red lock': (holdfast, name) => holdfast.redLock(name, [holdfast], { memberTimeout: 10_000 }),
   'permit semaphore': (holdfast, name) => holdfast.permitSemaphore(name, { permits: 1 }),
   semaphore: (holdfast, name) => holdfast.semaphore(name, { permits: 1 }),
 }
