@@ -3,7 +3,7 @@
  * tests need not know a store's protocol. No lease expires and no call times out during a test.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import {
   connect,
   type AcquireOptions,
@@ -11,7 +11,9 @@ import {
   type HoldfastOptions,
   type Lease,
 } from '../../src/index.js'
+import { systemClock } from '../../src/util/clock.js'
 import { Gate } from '../contract/concurrency.js'
+import { engineOf } from '../contract/latency-environment.js'
 import { startForSuite } from '../contract/servers.js'
 import { startProxy } from '../support/proxy.js'
 import { PATIENT } from './databases/races.js'
@@ -42,6 +44,20 @@ const LEASE_OPTIONS: readonly (readonly [AcquireOptions, ...(keyof typeof OBJECT
   [{ minHold: HOUR_MS / 2, minHoldOnError: false, leaseTime: HOUR_MS }, 'permits'],
   [{ preemptible: true }, 'read', 'write', 'multiLock', 'permits'],
 ]
+
+/**
+ * Returns the options of the leases that share a trial. A preemptible lease has trials of its own, because it reads in
+ * the background, which would shift the count of the others' exchanges.
+ */
+function optionGroupsOf(kind: string): AcquireOptions[][] {
+  const choices = LEASE_OPTIONS.flatMap(([options, ...others]) =>
+    others.some((other) => other === kind) ? [] : [options],
+  )
+  return [
+    choices.filter(({ preemptible }) => preemptible === undefined),
+    choices.filter(({ preemptible }) => preemptible !== undefined),
+  ].filter(({ length }) => length > 0)
+}
 
 /** A query, a change that alters its answer, and what precedes both. */
 type Query = readonly [query: Call, change: Call, setUp?: Call]
@@ -136,8 +152,11 @@ export function answersSuite(
           await setUp?.(other, name)
           const before = await query(holdfast, name)
           const stopped = new Gate()
-          const replies = proxy.holdReplies(() => {
-            const isHeld = isDue()
+          const answered = new Set<unknown>()
+          const replies = proxy.holdReplies(({ request }) => {
+            // ZooKeeper's reply comes in one chunk or in two, which would shift the count of exchanges.
+            const isHeld = !answered.has(request) && isDue()
+            answered.add(request)
             if (isHeld) stopped.open()
             return isHeld
           })
@@ -153,29 +172,52 @@ export function answersSuite(
         }),
     )
 
+    // every-call.test.ts shows that `remaining` counts from the time that the store's engine reports.
+    test.for(supported(OBJECTS))(
+      'a %s lease counts from before the reply that grants or extends it',
+      async ([, of]) => {
+        const { proxy, holdfast } = stage()
+        using execute = vi.spyOn(engineOf(holdfast), 'execute')
+        let repliedAtMs = 0
+        proxy.holdReplies(() => {
+          repliedAtMs = systemClock.now()
+          return false
+        })
+        const lease = await of(holdfast, crypto.randomUUID()).acquire()
+        expect(execute.mock.lastCall?.[1].firstSentAtMs, 'the grant').toBeLessThanOrEqual(repliedAtMs)
+        await lease.extend(2 * HOUR_MS)
+        expect(execute.mock.lastCall?.[1].firstSentAtMs, 'the extension').toBeLessThanOrEqual(repliedAtMs)
+        await proxy.pass()
+        await lease.release()
+      },
+    )
+
     describe.for([
       ['a release', 'dropRequest', false],
       ['the reply to a release', 'dropReply', false],
       ['the reply to a renewal', 'dropReply', true],
     ] as const)('if the connection breaks at %s', ([, drop, renews]) => {
-      test.for(supported(OBJECTS))('no %s lease is reported as stolen, whatever its options', ([kind, of]) =>
-        atEachExchange(async (isDue) => {
-          const { proxy, holdfast } = stage()
-          const choices = LEASE_OPTIONS.filter(([, ...others]) => !others.some((other) => other === kind))
-          const acquireAll = (): Promise<Lease[]> =>
-            Promise.all(choices.map(([options]) => of(holdfast, crypto.randomUUID()).acquire(options)))
-          // A new connection first prepares its statements, which would shift the count of exchanges.
-          await Promise.all((await acquireAll()).map((lease) => lease.release()))
-          const leases = await acquireAll()
-          proxy[drop](isDue)
-          if (renews) {
-            await Promise.all(leases.map((lease) => lease.extend(HOUR_MS)))
-            await proxy.pass()
-          }
-          const outcomes = await Promise.all(leases.map((lease) => lease.release()))
-          await proxy.pass()
-          expect(outcomes).toEqual(leases.map(() => 'released'))
-        }),
+      test.for(supported(OBJECTS))(
+        'no %s lease is reported as stolen, whatever its options',
+        async ([kind, of]) => {
+          for (const choices of optionGroupsOf(kind))
+            await atEachExchange(async (isDue) => {
+              const { proxy, holdfast } = stage()
+              const acquireAll = (): Promise<Lease[]> =>
+                Promise.all(choices.map((options) => of(holdfast, crypto.randomUUID()).acquire(options)))
+              // A new connection first prepares its statements, which would shift the count of exchanges.
+              await Promise.all((await acquireAll()).map((lease) => lease.release()))
+              const leases = await acquireAll()
+              proxy[drop](isDue)
+              if (renews) {
+                await Promise.all(leases.map((lease) => lease.extend(HOUR_MS)))
+                await proxy.pass()
+              }
+              const outcomes = await Promise.all(leases.map((lease) => lease.release()))
+              await proxy.pass()
+              expect(outcomes).toEqual(leases.map(() => 'released'))
+            })
+        },
       )
     })
   })
