@@ -178,15 +178,17 @@ export function answersSuite(
       async ([, of]) => {
         const { proxy, holdfast } = stage()
         using execute = vi.spyOn(engineOf(holdfast), 'execute')
+        const sentAtMs = (suffix: string) =>
+          execute.mock.calls.find(([{ op }]) => op.endsWith(suffix))?.[1].firstSentAtMs
         let repliedAtMs = 0
         proxy.holdReplies(() => {
           repliedAtMs = systemClock.now()
           return false
         })
         const lease = await of(holdfast, crypto.randomUUID()).acquire()
-        expect(execute.mock.lastCall?.[1].firstSentAtMs, 'the grant').toBeLessThanOrEqual(repliedAtMs)
+        expect(sentAtMs('.acquire'), 'the grant').toBeLessThanOrEqual(repliedAtMs)
         await lease.extend(2 * HOUR_MS)
-        expect(execute.mock.lastCall?.[1].firstSentAtMs, 'the extension').toBeLessThanOrEqual(repliedAtMs)
+        expect(sentAtMs('.renew'), 'the extension').toBeLessThanOrEqual(repliedAtMs)
         await proxy.pass()
         await lease.release()
       },
