@@ -59,6 +59,16 @@ test('100 concurrent permit acquires need at most 6 script calls, and so do thei
   expect(await semaphore.available()).toBe(200)
 })
 
+test('calls for several permits neither join a batch of single ones nor overtake it', async () => {
+  await using fixture = await openFixture()
+  const semaphore = fixture.holdfast().permitSemaphore('exports', { permits: 20 })
+  await semaphore.using(() => undefined)
+  const leases = await Promise.all([1, 1, 3, 2, 1].map((count) => semaphore.tryAcquire(count)))
+  expect(await semaphore.available()).toBe(12)
+  for (const lease of leases) void lease?.release()
+  expect(await semaphore.tryAcquire(20)).not.toBeNull()
+})
+
 test('the first call of a tick joins a batch only if the previous tick had several calls', async () => {
   await using fixture = await openFixture()
   await loadScripts(fixture)
@@ -105,6 +115,33 @@ test.each([IOREDIS_6, NODE_REDIS_6])(
     expect(await refused).toMatchObject([1, 2].map(() => ({ reason: { code: 'HOLDFAST_UNAVAILABLE' } })))
   },
 )
+
+test('a fair lock call does not overtake a refused batch in which another caller has given up', async () => {
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  await fixture.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '&*', '~*orders:*')
+  const proxy = await fixture.proxy()
+  const holdfast = fixture.holdfast(
+    {},
+    fixture.ioredis({ port: proxy.port, username: 'app', password: 'secret' }),
+  )
+  const lock = holdfast.fairLock('orders:0')
+  await lock.using(() => undefined)
+  const gate = proxy.holdReplies()
+  const controller = new AbortController()
+  const order: string[] = []
+  void Promise.allSettled(
+    ['a', 'b'].map((name) => holdfast.fairLock(name).acquire({ signal: controller.signal })),
+  )
+  const first = lock.using(() => order.push('first'))
+  await gate.caught()
+  controller.abort()
+  const second = lock.using(() => order.push('second'))
+  await fixture.command('PING')
+  gate.release()
+  await Promise.all([first, second])
+  expect(order).toEqual(['first', 'second'])
+})
 
 test('an unanswered batch of fair lock acquires holds back only later acquires of its own locks', async () => {
   await using fixture = await openFixture()
@@ -156,6 +193,21 @@ test('each call in a batch gets its own result when other calls hit an ACL error
     ['orders:4', expect.stringContaining('orders:4')],
     ['private', expect.stringMatching(/NOPERM|permission/i)],
   ])
+})
+
+test("a batch that is queued in the user's open MULTI is `unknown`, and is not queued again", async () => {
+  await using fixture = await openFixture()
+  await loadScripts(fixture)
+  const proxy = await fixture.proxy()
+  const client = fixture.ioredis({ port: proxy.port })
+  const holdfast = fixture.holdfast({}, client)
+  await holdfast.lock('first').using(() => undefined)
+  await client.call('MULTI')
+  const names = ['a', 'b', 'batched']
+  const answers = await Promise.allSettled(names.map((name) => holdfast.lock(name).tryAcquire()))
+  await client.call('EXEC')
+  expect(answers).toMatchObject(names.map(() => ({ reason: { outcome: 'unknown' } })))
+  expect(proxy.count(sends('acquire', 'batched'))).toBe(1)
 })
 
 const OBJECTS = {

@@ -130,13 +130,16 @@ export function batchesOn(brand: DatabaseProfile): void {
     test('the rest of a batch succeeds when the database refuses one row', async () => {
       await fixture.query("ALTER TABLE holdfast_locks ADD CONSTRAINT picky CHECK (name <> 'picky 3')")
       const { engine } = fixture.engine()
+      const deliveries = times(8, newDelivery)
       const results = await Promise.allSettled(
-        times(8, (i) => engine.execute(acquire(`picky ${i}`), newDelivery())),
+        deliveries.map((delivery, i) => engine.execute(acquire(`picky ${i}`), delivery)),
       )
       await fixture.query('ALTER TABLE holdfast_locks DROP CONSTRAINT picky')
       expect(results.map(({ status }) => status)).toEqual(
         times(8, (i) => (i === 3 ? 'rejected' : 'fulfilled')),
       )
+      expect(results[3]).toMatchObject({ reason: { kind: 'refused', outcome: 'not-applied' } })
+      expect(deliveries.map(({ sends }) => sends)).toEqual(times(8, (i) => (i === 3 ? 0 : 1)))
     })
 
     test('a row that another transaction has locked does not delay the other operations in a batch', async () => {
@@ -325,6 +328,20 @@ export function batchesOn(brand: DatabaseProfile): void {
         brand.name === 'PostgreSQL' ? 'BEGIN; LOCK holdfast_locks' : 'LOCK TABLES holdfast_locks WRITE',
       )
       await expect(lock.acquire().finally(() => session.end())).rejects.toThrow('whole lock table locked')
+    })
+
+    test('a renewal passes the batches that wait for a connection', async () => {
+      const { engine } = await openMetered()
+      await executeAll(engine, [acquire('urgent')])
+      const burst = executeAll(
+        engine,
+        times(500, (i) => acquire(`burst ${i}`)),
+      )
+      const renewal = executeAll(engine, [
+        { op: 'lock.renew', holds: [{ name: 'urgent', owner: 'me' }], ttlMs: HOUR_MS },
+      ])
+      expect(await Promise.race([burst, renewal])).toEqual([{ results: ['renewed'] }])
+      await burst
     })
 
     test('a renewal that waits for a locked row does not block read-only operations', async () => {

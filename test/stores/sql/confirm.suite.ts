@@ -138,6 +138,15 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
       expect(lease.held).toBe(false)
     })
 
+    test('rejects a released lease, even if its owner still has the lock', async () => {
+      const lock = holdfastOf().lock('released')
+      const lease = await lock.acquire({ within: await lock.acquire() })
+      await lease.release()
+      await user.run('BEGIN')
+      const confirming = lease.confirm(inTransaction).finally(() => user.run('ROLLBACK'))
+      await expect(confirming).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
+    })
+
     test('excuses a later expiry in using() only if its last call succeeded', async () => {
       const work = holdfastOf()
         .lock('twice')

@@ -5,6 +5,7 @@ import { abandon, newDelivery, type Delivery } from '../../../../src/engine/engi
 import {
   passThroughRun,
   type AdapterError,
+  type ClientAdapter,
   type RawReply,
 } from '../../../../src/stores/redis/clients/adapter.js'
 import {
@@ -14,9 +15,12 @@ import {
   runScript,
   type CommandConnection,
 } from '../../../../src/stores/redis/clients/shared/run-script.js'
+import { ScriptBatcher } from '../../../../src/stores/redis/script-batcher.js'
+import { Topology } from '../../../../src/stores/redis/topology.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
-const source = "return redis.call('incr', KEYS[1])"
+// As in a real batch, a call that fails after its write has a null reply.
+const source = "return { redis.call('incr', KEYS[1]) and ARGV[1] ~= 'fail', 1 }"
 const script = { name: 'increment', source, sha: createHash('sha1').update(source).digest('hex') }
 const CALL = { script, keys: ['counter'], args: [] }
 
@@ -26,20 +30,34 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-type Fault = 'resent' | 'refused' | 'unanswered' | 'abandoned' | 'disconnected'
+type Fault = 'resent' | 'refused' | 'unanswered' | 'abandoned' | 'disconnected' | 'half done' | 'thrown'
+
+/** Sends a call as the first of a batch of two. */
+async function runInBatch(connection: CommandConnection, args: readonly string[], delivery: Delivery) {
+  const run: ClientAdapter['run'] = (...call) => runScript(connection, ...call)
+  const adapter = Object.assign(connection, { run }) as Partial<ClientAdapter> as ClientAdapter
+  const batcher = new ScriptBatcher(adapter, new Topology(adapter, 'on', 1_000), () => undefined)
+  const limits = { maxCalls: 2, argCount: args.length }
+  const enqueue = async (key: string, itsDelivery = newDelivery()) =>
+    batcher.enqueue({ script, keys: [key], args }, passThroughRun(itsDelivery), limits)
+  // The batcher declines the first call of a tick.
+  const calls = [enqueue('other'), enqueue('counter', delivery), enqueue('other')]
+  await Promise.allSettled(calls)
+  return calls[1]
+}
 
 /** Increments a counter from 0, and applies the faults to `command`. EVAL follows an EVALSHA that got NOSCRIPT. */
 async function increment(
   command: string,
   faults: readonly Fault[],
   delivery: Delivery,
-  isCached = command === 'EVALSHA',
+  isCached = command !== 'EVAL',
 ) {
   await server.send('CONFIG', 'SET', 'min-replicas-to-write', 0)
   await server.send('DEL', 'counter')
   await server.send('SCRIPT', ...(isCached ? ['LOAD', source] : ['FLUSH']))
   const send = async (args: readonly string[]): Promise<unknown> => {
-    if (args[0] !== command) return server.send(...args)
+    if (command !== 'a batch' && args[0] !== command) return server.send(...args)
     if (faults.includes('resent')) {
       await server.send(...args).catch(() => undefined)
       Object.assign(connection, { connectionGeneration: 1 })
@@ -56,7 +74,10 @@ async function increment(
     readiness: 'ready',
     connectionGeneration: 0,
     now: () => 500,
-    evalsha: (call) => send(evalshaCommand(call)),
+    evalsha: (call) => {
+      if (faults.includes('thrown')) throw new Error('The client is broken')
+      return send(evalshaCommand(call))
+    },
     evaluate: (call) => send(evalCommand(call)),
     sendCommand: send,
     decode: (reply) => reply as RawReply,
@@ -65,7 +86,9 @@ async function increment(
   const pending =
     command === 'INCR'
       ? runCommand(connection, { args: ['INCR', 'counter'], key: 'counter' }, delivery)
-      : runScript(connection, CALL, passThroughRun(delivery))
+      : command === 'a batch'
+        ? runInBatch(connection, faults.includes('half done') ? ['fail'] : [], delivery)
+        : runScript(connection, CALL, passThroughRun(delivery))
   const outcome = await pending.then(
     () => 'answered',
     (error: unknown) => (error as AdapterError).outcome,
@@ -73,7 +96,7 @@ async function increment(
   return { outcome, runs: Number(await server.send('GET', 'counter')), atMostOnce: delivery.atMostOnce }
 }
 
-describe.each(['INCR', 'EVALSHA', 'EVAL'])('a call that ends with %s', (command) => {
+describe.each(['INCR', 'EVALSHA', 'EVAL', 'a batch'])('a call that ends with %s', (command) => {
   test.for([
     { faults: [], outcome: 'answered', runs: 1, atMostOnce: true },
     { faults: ['resent'], outcome: 'answered', runs: 2, atMostOnce: false },
@@ -107,3 +130,17 @@ test.for([
     expect(await increment('EVALSHA', faults, newDelivery(), false)).toMatchObject({ outcome, runs: 0 })
   },
 )
+
+test('a call that fails halfway through its batch is unknown if it cannot be resent', async () => {
+  const delivery = newDelivery()
+  expect(await increment('a batch', ['half done', 'disconnected'], delivery)).toEqual({
+    outcome: 'unknown',
+    runs: 1,
+    atMostOnce: false,
+  })
+  expect(delivery.sends).toBe(1)
+})
+
+test('a call is unknown if the client throws instead of rejecting', async () => {
+  expect(await increment('EVALSHA', ['thrown'], newDelivery())).toMatchObject({ outcome: 'unknown' })
+})

@@ -50,6 +50,7 @@ test.for([
   const deliveries = [newDelivery(), { ...newDelivery(), abandoned: true }]
   const requests = deliveries.map((delivery) => ({ tracker: new SendTracker(delivery, new ManualClock()) }))
   expect(new StatementTracker(requests, role).wasDropped).toBe(wasDropped)
+  expect(new StatementTracker(requests.slice(1), role).wasDropped).toBe(true)
 })
 
 test('an operation counts as sent for as long as one of its writes may have been applied', () => {
