@@ -287,6 +287,7 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       const fail = (): Promise<never> => Promise.reject(new Error('the work failed'))
       await expect(mine.using(options, fail)).rejects.toThrow('the work failed')
       await expect(mine.tryUsing(options, fail)).rejects.toThrow('the work failed')
+      await expect(mine.using({ ...options, minHold: 0 }, fail)).rejects.toThrow('the work failed')
       expect(await harness.env.read(name)).toBeUndefined()
       await mine.using(options, () => undefined)
       expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(30_000)

@@ -78,10 +78,13 @@ it('close() waits for the release of a callback that stops as soon as its loss e
   expect(await lockedAfterClose).toBe(false)
 })
 
-it('forgets a lost lease that is never released after lease.run', async () => {
+it('forgets a lost lease that is never released after its last lease.run', async () => {
   const { clock, lock, runtime } = runtimeFixture()
   const lease = await lock().acquire({ maxHold: 100 })
+  void lease.run(() => sleepOn(clock, 200))
   await Promise.all([lease.run(() => once(lease.signal, 'abort')), clock.advance(100)])
+  expect(runtime.lostLeasesInUse.list()).toContain(lease)
+  await clock.advance(100)
   expect(runtime.lostLeasesInUse.list()).not.toContain(lease)
 })
 

@@ -1,13 +1,15 @@
 /** One lease, from its grant to its release. */
 import { expect, it } from 'vitest'
 import type { Lease } from '../../../src/lease/hold/lease.js'
-import { ClosedError } from '../../../src/errors.js'
+import { EngineError } from '../../../src/engine/engine.js'
+import { ClosedError, NotHeldError } from '../../../src/errors.js'
 import { collectEvents } from '../../contract/events.js'
 import {
   lockInOtherProcess,
   neverReply,
   runtimeFixture,
   trackPromise,
+  unavailable,
 } from '../../support/intercepting-engine.js'
 import { deliverDuplicate, interceptOnce, requestsOf, resent } from '../../support/interceptors.js'
 
@@ -131,6 +133,21 @@ it('a nested release reports an expiry, even if the store still has the lock', a
   expect(requestsOf(engine, 'lock.leave')).toEqual([])
 })
 
+it.for([
+  ['lock.release', 'unknown'],
+  ['lock.leave', 'still-held'],
+] as const)("an unanswered %s returns '%s' after commandTimeout", async ([op, outcome]) => {
+  const { clock, engine, lock } = runtimeFixture({ commandTimeout: 500 })
+  const lease = await lock().acquire()
+  if (op === 'lock.leave') await lock().acquire({ within: lease })
+  interceptOnce(engine, op, neverReply)
+  const releasing = trackPromise(lease.release())
+  await clock.advance(499)
+  expect(releasing.settled).toBe(false)
+  await clock.advance(1)
+  expect(releasing.value).toBe(outcome)
+})
+
 it('a late duplicate of a resent acquire does not take the lock again after its release', async () => {
   const { engine, lock } = runtimeFixture()
   interceptOnce(engine, 'lock.acquire', resent)
@@ -149,6 +166,38 @@ it('a release does not overtake an extend() that is in flight', async () => {
   expect(requestsOf(engine, 'lock.release')).toEqual([])
   await clock.advance(10_000)
   expect(releasing.value).toBe('released')
+})
+
+it('extend() is not retried after a release', async () => {
+  const { clock, engine, lock } = runtimeFixture()
+  const outer = await lock().acquire({ leaseTime: 1_000 })
+  const nested = await lock().acquire({ within: outer, leaseTime: 1_000 })
+  interceptOnce(engine, 'lock.renew', () => unavailable('not-applied'))
+  const extending = trackPromise(nested.extend(60_000))
+  void nested.release()
+  await clock.advance(1_001)
+  expect(extending.error).toBeInstanceOf(NotHeldError)
+  expect(await lock().isLocked()).toBe(false)
+})
+
+it.for(['refused', 'unavailable'] as const)(
+  'extend() reports the error kind %s while the lease is still held',
+  async (kind) => {
+    const { clock, engine, lock } = runtimeFixture()
+    const lease = await lock().acquire({ leaseTime: 1_000 })
+    engine.interceptor = () => Promise.reject(new EngineError('no', { kind, outcome: 'not-applied' }))
+    const extending = trackPromise(lease.extend(60_000))
+    await clock.advance(kind === 'refused' ? 0 : 997)
+    expect(extending.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
+  },
+)
+
+it('a lock is no longer renewed once its only renewed lease is released', async () => {
+  const { clock, engine, lock } = runtimeFixture()
+  const outer = await lock().acquire({ leaseTime: 1_000 })
+  await lock().using({ within: outer }, () => undefined)
+  await clock.advance(30_000)
+  expect([outer.held, requestsOf(engine, 'lock.renew')]).toEqual([false, []])
 })
 
 it.for(['holdfast:lost', 'holdfast:release'] as const)(

@@ -307,13 +307,16 @@ describe('a server that is working through earlier commands', () => {
     expect(sent('lock.renew')).toBe(1)
   })
 
-  it('gets a second release if the client may have resent the first', async () => {
+  it.for(['resent', 'refused'])('gets a second release if the first was %s', async (fault) => {
     const { clock, engine, lock, occupy, sent, served } = slowServer(10)
     const lease = await served(lock().acquire())
     const serve = engine.interceptor
-    engine.interceptor = (operation, run, delivery) =>
-      serve(operation, run, delivery).finally(() => (delivery.atMostOnce = false))
     occupy(8)
+    engine.interceptor = async (operation, run, delivery) => {
+      const reply = await serve(operation, run, delivery)
+      delivery.atMostOnce = fault !== 'resent'
+      return fault === 'refused' && sent('lock.release') === 1 ? unavailable('not-applied') : reply
+    }
     void lease.release()
     await clock.advance(12_000)
     expect(sent('lock.release')).toBe(2)

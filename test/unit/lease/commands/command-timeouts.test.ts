@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
 import { ManualClock, type Clock } from '../../../../src/util/clock.js'
 import { CommandTimeouts, type PendingCommand } from '../../../../src/lease/commands/command-timeouts.js'
-import { runtimeFixture } from '../../../support/intercepting-engine.js'
+import { neverReply, runtimeFixture, trackPromise } from '../../../support/intercepting-engine.js'
 import { KeepAliveClock } from '../../../support/keep-alive-clock.js'
 
 class Command implements PendingCommand {
@@ -132,4 +132,14 @@ test('the commands of an instance share one timer', async () => {
   const setTimer = vi.spyOn(clock, 'setTimer')
   for (let i = 0; i < 10; i++) await lock().isLocked()
   expect(setTimer).toHaveBeenCalledOnce()
+})
+
+test('a command times out at its own deadline although an earlier one has more time', async () => {
+  const { clock, engine, lock } = runtimeFixture()
+  const lease = await lock().acquire({ leaseTime: 1_000 })
+  engine.interceptor = neverReply
+  trackPromise(lock().isLocked())
+  const extending = trackPromise(lease.extend(60_000))
+  await clock.advance(1_000)
+  expect(extending.error).toMatchObject({ reason: 'expired' })
 })

@@ -3,7 +3,13 @@ import { expect, it } from 'vitest'
 import { RESEND_WINDOW_MS } from '../../../../src/lease/commands/request.js'
 import { SemaphoreImpl } from '../../../../src/synchronizers/semaphore/semaphore.js'
 import { UnavailableError } from '../../../../src/errors.js'
-import { runtimeFixture, trackPromise, unavailable } from '../../../support/intercepting-engine.js'
+import { pause } from '../../../../src/util/clock.js'
+import {
+  neverReply,
+  runtimeFixture,
+  trackPromise,
+  unavailable,
+} from '../../../support/intercepting-engine.js'
 import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.js'
 
 function setUp() {
@@ -34,8 +40,36 @@ it("a request that never reached the server rejects with 'not-applied' and is no
   expect(runtime.stats().compensating).toBe(0)
 })
 
-it('semaphore.add() rejects with UnavailableError when the server replies that the request was already cancelled', async () => {
+it('semaphore.add() rejects with `not-applied` when the server replies that the request was already cancelled', async () => {
   const { engine, seats } = setUp()
   interceptOnce(engine, 'semaphore.add', replyWith({ outcome: 'dead' }))
-  await expect(seats.add(2)).rejects.toBeInstanceOf(UnavailableError)
+  const adding = seats.add(2)
+  await expect(adding).rejects.toBeInstanceOf(UnavailableError)
+  await expect(adding).rejects.toMatchObject({ outcome: 'not-applied' })
+})
+
+it('an unanswered acquire is undone after an outage that outlasts the resend window', async () => {
+  const { clock, engine, seats } = setUp()
+  await seats.trySet(1)
+  engine.interceptor = (operation, run, delivery) =>
+    operation.op === 'semaphore.acquire'
+      ? run().then(() => unavailable('unknown'))
+      : neverReply(operation, run, delivery)
+  const acquiring = trackPromise(seats.tryAcquire())
+  await clock.advance(RESEND_WINDOW_MS + 10_000)
+  expect(acquiring.error).toMatchObject({ outcome: 'unknown' })
+  engine.interceptor = (_, run) => run()
+  await clock.advance(5_000)
+  expect(await seats.available()).toBe(1)
+})
+
+it('close() waits for a change that is in flight, and no longer', async () => {
+  const { clock, engine, runtime, seats } = setUp()
+  engine.interceptor = (_, run) => pause(clock, 100, false).then(run)
+  void seats.add(2)
+  const closing = trackPromise(runtime.close())
+  await clock.advance(99)
+  expect(closing.settled).toBe(false)
+  await clock.advance(1)
+  expect(closing.settled).toBe(true)
 })

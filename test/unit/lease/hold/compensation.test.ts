@@ -1,6 +1,9 @@
 /** How long a release or an undo is retried in the background. */
 import { expect, it } from 'vitest'
+import { EngineError } from '../../../../src/engine/engine.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
+import { pause } from '../../../../src/util/clock.js'
+import { collectEvents } from '../../../contract/events.js'
 import { runtimeFixture, trackPromise, unavailable } from '../../../support/intercepting-engine.js'
 
 const MINUTE_MS = 60_000
@@ -29,4 +32,19 @@ it('a release is retried until the lease must have expired, and no longer', asyn
   expect(runtime.stats().compensating).toBe(1)
   await clock.advance(2 * MINUTE_MS)
   expect(runtime.stats().compensating).toBe(0)
+})
+
+it('a release is retried until a closed client has reconnected', async () => {
+  const { clock, engine, lock } = runtimeFixture()
+  const lease = await lock().acquire()
+  engine.interceptor = () =>
+    Promise.reject(new EngineError('closed', { kind: 'closed', outcome: 'not-applied' }))
+  const diagnoses = collectEvents('holdfast:diagnosis', 'x')
+  void lease.release()
+  await clock.advance(10_000)
+  expect(diagnoses).toMatchObject([{ kind: 'compensating' }])
+  engine.interceptor = (_, run) => pause(clock, 100, false).then(run)
+  await clock.advance(2_000)
+  engine.interceptor = (_, run) => run()
+  expect(await lock().isLocked()).toBe(false)
 })

@@ -41,3 +41,10 @@ test('a reply is outdated once a later command has been acknowledged', () => {
   expect([deadline.isLatestReply(300), deadline.isLatestReply(400)]).toEqual([false, true])
   expect(deadline.longestTtlMs).toBe(10_000)
 })
+
+test('shorten() also lowers a TTL that a renewal has raised', () => {
+  const { deadline, reply } = grant()
+  deadline.acknowledge(reply(400, 60_000))
+  deadline.shorten(20_000)
+  expect(deadline.remainingMs).toBe(19_998)
+})

@@ -54,6 +54,13 @@ describe('hand-off to the next local waiter', () => {
     expect(fixture.runtime.stats()).toEqual({ held: 0, waiting: 0, queues: 0, pending: 0, compensating: 0 })
   })
 
+  it('does not happen when the lease is detached', async () => {
+    const { fixture, lease, next } = await heldWithWaiters(1)
+    await lease.detach({ leaseTime: 60_000 })
+    await fixture.clock.advance(0)
+    expect(next).toEqual([{ settled: false }])
+  })
+
   it('yields a lease that the watchdog renews and that detects a loss', async () => {
     const { fixture, lease, next } = await heldWithWaiters(1)
     await lease.release()

@@ -23,7 +23,8 @@ async function heldRedLock() {
   if (first === undefined) throw new Error('there is no engine')
   const target = { type: 'lock', name: 'x', displayName: 'x' } as const
   const members = runtimes.map((runtime) => ({ runtime, target }))
-  const lease: Lease = await new RedLockImpl(first, createQuorumLock('x', members, {})).acquire()
+  const red = new RedLockImpl(first, createQuorumLock('x', members, {}))
+  const lease: Lease = await red.acquire()
   await clock.advance(0)
   const lose = (index: number): void => stores[index]?.write('x', FREE)
   const taken = () => stores.map((store) => store.read('x').value !== undefined)
@@ -31,7 +32,7 @@ async function heldRedLock() {
     const engine = engines[index]
     if (engine !== undefined) engine.interceptor = direction
   }
-  return { clock, lease, lose, taken, intercept }
+  return { clock, stores, red, lease, lose, taken, intercept }
 }
 
 const GONE = [false, false, false]
@@ -119,4 +120,13 @@ test("reacquiring a red lock member does not extend the red lock's lease", async
   await clock.advance(10_000)
   expect(taken()).toEqual(GONE)
   expect(lease.held).toBe(false)
+})
+
+test('a nested release leaves the outer lease its hold on a reacquired member', async () => {
+  const { clock, stores, red, lease, lose } = await heldRedLock()
+  const nested = await red.acquire({ within: lease })
+  lose(1)
+  await clock.advance(2 * PERIOD_MS)
+  expect(await nested.release()).toBe('still-held')
+  expect(stores[1]?.read('x').value).toEqual(stores[0]?.read('x').value)
 })
