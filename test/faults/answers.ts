@@ -179,7 +179,8 @@ export function answersSuite(
         const { proxy, holdfast } = stage()
         using execute = vi.spyOn(engineOf(holdfast), 'execute')
         const sentAtMs = (suffix: string) =>
-          execute.mock.calls.find(([{ op }]) => op.endsWith(suffix))?.[1].firstSentAtMs
+          execute.mock.calls.flatMap(([{ op }, delivery]) => (op.endsWith(suffix) ? delivery : [])).at(-1)
+            ?.firstSentAtMs
         let repliedAtMs = 0
         proxy.holdReplies(() => {
           repliedAtMs = systemClock.now()

@@ -181,7 +181,7 @@ it('extend() is not retried after a release', async () => {
 })
 
 it.for(['refused', 'unavailable'] as const)(
-  'extend() reports the error kind %s while the lease is still held',
+  'extend() reports `not-applied` before the lease expires if the error is `%s`',
   async (kind) => {
     const { clock, engine, lock } = runtimeFixture()
     const lease = await lock().acquire({ leaseTime: 1_000 })

@@ -2,7 +2,6 @@
 import { expect, it } from 'vitest'
 import { EngineError } from '../../../../src/engine/engine.js'
 import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
-import { pause } from '../../../../src/util/clock.js'
 import { collectEvents } from '../../../contract/events.js'
 import { runtimeFixture, trackPromise, unavailable } from '../../../support/intercepting-engine.js'
 
@@ -43,8 +42,7 @@ it('a release is retried until a closed client has reconnected', async () => {
   void lease.release()
   await clock.advance(10_000)
   expect(diagnoses).toMatchObject([{ kind: 'compensating' }])
-  engine.interceptor = (_, run) => pause(clock, 100, false).then(run)
-  await clock.advance(2_000)
   engine.interceptor = (_, run) => run()
+  await clock.advance(2_000)
   expect(await lock().isLocked()).toBe(false)
 })

@@ -123,10 +123,11 @@ test("reacquiring a red lock member does not extend the red lock's lease", async
 })
 
 test('a nested release leaves the outer lease its hold on a reacquired member', async () => {
-  const { clock, stores, red, lease, lose } = await heldRedLock()
+  const { clock, stores, red, lease, lose, taken } = await heldRedLock()
   const nested = await red.acquire({ within: lease })
   lose(1)
   await clock.advance(2 * PERIOD_MS)
   expect(await nested.release()).toBe('still-held')
+  expect(taken()).toEqual([true, true, true])
   expect(stores[1]?.read('x').value).toEqual(stores[0]?.read('x').value)
 })
