@@ -269,7 +269,7 @@ test('semaphore and latch idempotency records have a TTL and the prefix holdfast
   expect(records.length).toBeGreaterThan(5)
   for (const record of records) {
     expect(record).toMatch(/^holdfast_request:\{(downloads|arrivals)\}:/)
-    expect(await fixture.command('PTTL', record)).toSatisfy((ms: number) => ms > 0 && ms <= 60_000)
+    expect(await fixture.command('PTTL', record)).toSatisfy((ms: number) => ms > 60_000 && ms <= 120_000)
   }
 })
 

@@ -14,6 +14,12 @@ import type { CounterKind, StoredCounter } from '../znodes/counters.js'
 
 /** The delay added before an expired counter is deleted, to allow for clock skew between hosts. */
 const CLOCK_SKEW_MS = 5_000
+/**
+ * A latch's records share one node of at most 1 MB, so their lifetime limits its rate. Beyond this many, new records
+ * therefore last only as long as retries need them. A late copy of a write fails its version check anyway.
+ */
+const CROWDED_RECORD_COUNT = 100
+const CROWDED_REQUEST_TTL_MS = 60_000
 
 /** A read-modify-write operation on a counter. */
 export interface CounterUpdate<R> {
@@ -206,6 +212,16 @@ export function applyToLatch<O extends LatchOperation>(
     nowMs: number,
   ) => Transition<ReplyOf<O>>
   const step = (state: KeyState, nowMs: number): Transition<ReplyOf<O>> =>
-    applyOperation(state, operation, nowMs)
+    applyOperation(
+      state,
+      isCrowded(state) ? { ...operation, requestMs: CROWDED_REQUEST_TTL_MS } : operation,
+      nowMs,
+    )
   return counters.apply({ name: operation.name, kind: 'latch', step }, delivery)
+}
+
+function isCrowded({ requests }: KeyState): boolean {
+  let count = 0
+  for (const _ of requests ?? []) if (++count === CROWDED_RECORD_COUNT) return true
+  return false
 }
