@@ -1,6 +1,7 @@
 import { EngineError, asUnknown } from '../../engine/engine.js'
 import type { Clock } from '../../util/clock.js'
 import { backoffMs, stalledMs } from '../../util/timeouts.js'
+import { isRetryable } from './failures.js'
 
 const FIRST_RETRY_DELAY_MS = 50
 const MAX_RETRY_DELAY_MS = 1_000
@@ -43,7 +44,8 @@ export interface RetryTimer {
 
 /**
  * Repeats an attempt with backoff until it succeeds. Rejects with the last error at the deadline, or once
- * `shouldRetry` is false. Its outcome is `unknown` if any attempt may have been applied.
+ * `shouldRetry` is false. Its outcome is `unknown` if any attempt may have been applied, and it reports missing
+ * replicas if any attempt did.
  */
 export async function retry<T>(timer: RetryTimer, options: RetryOptions<T>): Promise<T> {
   const { attempt, shouldRetry, keepAlive } = options
@@ -51,14 +53,19 @@ export async function retry<T>(timer: RetryTimer, options: RetryOptions<T>): Pro
   let { deadlineMs = Infinity } = options
   let attemptAtMs = timer.clock.now()
   let mayBeApplied = false
+  let unconfirmed: EngineError | undefined
   const backOff = async (error: unknown): Promise<void> => {
     mayBeApplied ||= error instanceof EngineError && error.outcome === 'unknown'
+    if (error instanceof EngineError && error.shortfall !== undefined) unconfirmed = error
     const delayMs = delays.next()
     const nowMs = timer.clock.now()
     deadlineMs += stalledMs(nowMs - attemptAtMs, timer.timeoutMs)
     attemptAtMs = nowMs + delayMs
-    if (!shouldRetry(error, attemptAtMs) || attemptAtMs >= deadlineMs)
+    if (!shouldRetry(error, attemptAtMs) || attemptAtMs >= deadlineMs) {
+      // The last attempt is cut short by the deadline, so its error would hide the missing replicas.
+      if (unconfirmed !== undefined && isRetryable(error)) throw unconfirmed
       throw mayBeApplied ? asUnknown(error) : error
+    }
     await timer.pause(delayMs, keepAlive)
     // After a stall during the pause, the next attempt would otherwise have no time left.
     const stallMs = stalledMs(timer.clock.now() - attemptAtMs, 0)

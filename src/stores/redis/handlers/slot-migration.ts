@@ -104,6 +104,6 @@ export function isSlotMigrationError(error: unknown, { cluster }: ScriptRunner):
   if (!(error instanceof EngineError)) return false
   const code = replyCode(error)
   // Slot migration normally causes a TRYAGAIN error. Holdfast's dedicated connections can also get an ASK
-  // redirection, which they do not follow. valkey-glide retries internally and reports only a timeout.
+  // redirection, which a grant does not follow. valkey-glide retries internally and reports only a timeout.
   return code === 'TRYAGAIN' || code === 'ASK' || (cluster && isTimeout(error.cause))
 }
