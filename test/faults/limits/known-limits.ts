@@ -82,6 +82,19 @@ export const KNOWN_LIMITS: readonly KnownLimit[] = [
     ],
   },
   {
+    title: 'An isolated primary keeps renewing',
+    steps:
+      'The lock is granted; the replica is promoted; the holder stays on the old primary and extends its lease',
+    reproduce: () => splitWhileHeld({ acks: 1 }),
+    remedies: [
+      {
+        what: '`replication.renewals`',
+        then: 'one holder',
+        trial: () => splitWhileHeld({ acks: 1, renewals: true }),
+      },
+    ],
+  },
+  {
     title: 'A server restarts without its data',
     steps: 'The lock is granted; the server is killed and started again',
     reproduce: () => restart([]),
@@ -207,6 +220,18 @@ async function split(replication: ReplicationOptions, args: readonly string[] = 
   const second = await other.lock(NAME).tryAcquire(LEASE)
   const first = await granted(one.lock(NAME).tryAcquire(LEASE))
   return verdictOf(first, second)
+}
+
+async function splitWhileHeld(replication: ReplicationOptions): Promise<Verdict> {
+  await using servers = await startReplicas({ replicas: 1 })
+  await using clients = new Clients()
+  const [replica] = servers.replicas
+  if (replica === undefined) throw new Error('the deployment has no replica')
+  const one = clients.join(servers.primary.port, { replication })
+  const first = await one.lock(NAME).acquire({ ...WAITING_LEASE, leaseTime: SHORT_LEASE_MS })
+  await replica.send('REPLICAOF', 'NO', 'ONE')
+  await first.extend(LEASE_MS).catch(() => undefined)
+  return verdictOf(first, await clients.join(replica.port).lock(NAME).acquire(WAITING_LEASE))
 }
 
 /**

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest'
 import { RESEND_WINDOW_MS } from '../../../../src/lease/commands/request.js'
 import { SemaphoreImpl } from '../../../../src/synchronizers/semaphore/semaphore.js'
+import { EngineError } from '../../../../src/engine/engine.js'
 import { UnavailableError } from '../../../../src/errors.js'
 import { pause } from '../../../../src/util/clock.js'
 import {
@@ -38,6 +39,17 @@ it("a request that never reached the server rejects with 'not-applied' and is no
   expect(adding.error).toMatchObject({ outcome: 'not-applied' })
   expect(new Set(engine.requests.map(({ op }) => op))).toEqual(new Set(['semaphore.add']))
   expect(runtime.stats().compensating).toBe(0)
+})
+
+it('a request reports missing replicas, even if its last attempt only timed out', async () => {
+  const { clock, engine, seats } = setUp()
+  const details = { kind: 'unavailable', outcome: 'unknown', shortfall: { acks: 0, required: 1 } } as const
+  const answers = [() => Promise.reject(new EngineError('No replica confirmed', details))]
+  engine.interceptor = (...request) => (answers.shift() ?? neverReply)(...request)
+  const adding = trackPromise(seats.add(2))
+  await clock.advance(1_000)
+  expect(requestsOf(engine, 'semaphore.add')).toHaveLength(2)
+  expect(adding.error).toMatchObject({ code: 'HOLDFAST_REPLICATION', acks: 0, wanted: 1 })
 })
 
 it('semaphore.add() rejects with `not-applied` when the server replies that the request was already cancelled', async () => {
