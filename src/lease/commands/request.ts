@@ -71,14 +71,14 @@ export class RetriedRequest<R> {
 
   /**
    * Retries until the request is answered or `retryUntilMs` is reached. A stall of the process postpones that, up to
-   * `limitMs`.
+   * `limitMs`, and so does an attempt that is advancing.
    * @throws EngineError
    */
   sendUntil(retryUntilMs: number, keepAlive: boolean, limitMs: number = Infinity): Promise<R> {
     const { commands } = this.#runtime
     const getLimitMs = (): number => Math.min(limitMs, this.#resendUntilMs)
     return retry(commands, {
-      attempt: (deadlineMs) => this.#sendOnce(Math.min(deadlineMs, getLimitMs()), keepAlive),
+      attempt: (deadlineMs) => this.#sendOnce(deadlineMs, getLimitMs(), keepAlive),
       deadlineMs: retryUntilMs,
       shouldRetry: (error, atMs) => !this.#runtime.closed && atMs < getLimitMs() && isRetryable(error),
       keepAlive,
@@ -90,7 +90,7 @@ export class RetriedRequest<R> {
     if ((await this.#lastDelivery?.awaitLateReply?.()) !== true) await this.sendUntil(retryUntilMs, false)
   }
 
-  async #sendOnce(retryUntilMs: number, keepAlive: boolean): Promise<R> {
+  async #sendOnce(retryUntilMs: number, limitMs: number, keepAlive: boolean): Promise<R> {
     const { clock, commands } = this.#runtime
     const delivery = (this.#lastDelivery = newDelivery())
     if (clock.now() >= this.#resendUntilMs)
@@ -98,10 +98,12 @@ export class RetriedRequest<R> {
         kind: 'refused',
         outcome: 'unknown',
       })
+    const stepLimitMs = Math.min(limitMs, this.#idempotent ? Infinity : clock.now() + RESEND_WINDOW_MS)
     try {
       return await this.#send(delivery, {
-        deadlineMs: Math.min(retryUntilMs, clock.now() + commands.timeoutMs),
-        limitMs: Math.min(retryUntilMs, this.#idempotent ? Infinity : clock.now() + RESEND_WINDOW_MS),
+        deadlineMs: Math.min(retryUntilMs, limitMs, clock.now() + commands.timeoutMs),
+        limitMs: Math.min(retryUntilMs, stepLimitMs),
+        stepLimitMs,
         keepAlive,
       })
     } catch (error) {
