@@ -1,6 +1,7 @@
 import { EngineError, asUnknown } from '../../engine/engine.js'
 import type { Clock } from '../../util/clock.js'
 import { backoffMs, stalledMs } from '../../util/timeouts.js'
+import { extraTimeOf } from './extra-time.js'
 import { isRetryable } from './failures.js'
 
 const FIRST_RETRY_DELAY_MS = 50
@@ -59,7 +60,7 @@ export async function retry<T>(timer: RetryTimer, options: RetryOptions<T>): Pro
     if (error instanceof EngineError && error.shortfall !== undefined) unconfirmed = error
     const delayMs = delays.next()
     const nowMs = timer.clock.now()
-    deadlineMs += stalledMs(nowMs - attemptAtMs, timer.timeoutMs)
+    deadlineMs += stalledMs(nowMs - attemptAtMs - extraTimeOf(error), timer.timeoutMs)
     attemptAtMs = nowMs + delayMs
     if (!shouldRetry(error, attemptAtMs) || attemptAtMs >= deadlineMs) {
       // The last attempt is cut short by the deadline, so its error would hide the missing replicas.

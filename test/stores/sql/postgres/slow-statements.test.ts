@@ -70,6 +70,14 @@ test("a plain semaphore's permit is taken and returned on a busy row", async () 
   expect(await semaphore.available()).toBe(5)
 })
 
+test('a lease is extended on a busy row', async () => {
+  const lease = await reader().acquire({ leaseTime: 20_000 })
+  await loseEveryRace()
+  await lease.extend(60_000)
+  await sleep(20_000)
+  expect(lease.held).toBe(true)
+})
+
 test('a latch is counted down on a busy row', async () => {
   const latch = holdfast.countDownLatch(name)
   await latch.trySetCount(3)
@@ -78,9 +86,9 @@ test('a latch is counted down on a busy row', async () => {
 })
 
 test('a permit is released by its id on a busy row', async () => {
-  const { ids } = await permits().acquire()
+  const { owner: id } = await permits().acquire()
   await loseEveryRace()
-  await permits().release(ids)
+  await permits().release(id)
   expect(await permits().available()).toBe(5)
 })
 
@@ -103,6 +111,16 @@ test('a release gives up one commandTimeout after its last answered step', async
   delayReplies(60_000)
   expect(await durationOf(release)).toBeLessThan(COMMAND_TIMEOUT_MS + 400)
   expect(await release).toBe('unknown')
+})
+
+test('a change that has advanced is not retried after its timeout, as it would be after a stall', async () => {
+  const latch = holdfast.countDownLatch(name)
+  await latch.trySetCount(3)
+  await loseEveryRace(900)
+  const call = expect(latch.countDown()).rejects.toMatchObject({ name: 'UnavailableError' })
+  await sleep(3_000)
+  delayReplies(60_000)
+  expect(await durationOf(call)).toBeLessThan(COMMAND_TIMEOUT_MS + 900)
 })
 
 test('a release that never wins its row gives up after five command timeouts', async () => {
