@@ -9,6 +9,7 @@ import { PASSWORD, USER } from '../../../support/databases/access.js'
 import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
 import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
+import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
 import { eventually } from '../../../support/eventually.js'
 import { refusalsSuite } from '../refusals.suite.js'
 
@@ -65,5 +66,24 @@ test("a standby waits while the server refuses PgBouncer's own login", async () 
   const standby = new TrackedPromise(holdfast.leader('pooled').run(() => 'led'))
   await eventually(() => warnings.length > 0 || standby.state !== 'pending', 'the standby has warned')
   await run(`ALTER USER ${USER} PASSWORD '${PASSWORD}'`)
+  expect(await standby.promise).toBe('led')
+})
+
+test('a standby behind PgBouncer waits while the database allows no connections', async () => {
+  const run = (text: string) => POSTGRES_CLIENTS.pg(server().url, text)
+  await run('CREATE DATABASE closed')
+  await run(`ALTER USER ${USER} SET synchronous_commit = on`)
+  const settings = { server_lifetime: 0, server_login_retry: 1 }
+  await using pooler = await startPgbouncer({ server: server(), settings })
+  using cable = await startTcpProxy(pooler.port)
+  const url = pooler.url.replace(`:${pooler.port}/postgres`, `:${cable.port}/closed`)
+  await using holdfast = await connect(url, { identity: false, subscriber: 'off', connections: 1 })
+  await holdfast.leader('closed').run(() => undefined)
+  const countLogins = () => cable.count(/database\Wclosed/)
+  const logins = countLogins()
+  await run('ALTER DATABASE closed ALLOW_CONNECTIONS false')
+  const standby = new TrackedPromise(holdfast.leader('closed').run(() => 'led'))
+  await eventually(() => countLogins() > logins || standby.state !== 'pending', 'the standby reconnects')
+  await run('ALTER DATABASE closed ALLOW_CONNECTIONS true')
   expect(await standby.promise).toBe('led')
 })
