@@ -12,6 +12,7 @@ import { startTcpProxy } from '../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shapes.js'
 import { eventually } from '../../support/eventually.js'
+import { readPage } from '../../support/manual.js'
 import { collectWarnings } from './warnings.js'
 
 /** An application connection that runs transactions. */
@@ -58,6 +59,22 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
       expect(next.state).toBe('pending')
       await user.run('COMMIT')
       expect((await next.promise).held).toBe(true)
+    })
+
+    test('on real time, the steps in docs/reference/stuck.md end a transaction that keeps a row locked', async () => {
+      const steps = readPage('docs/reference/stuck.md').block(pool === 'pg' ? 'pg_locks' : 'innodb_trx')
+      const [find = '', end = ''] = steps.split(';')
+      const host = await fixture.connection()
+      const lease = await holdfastOf().lock('silent').acquire()
+      await host.query('BEGIN')
+      await lease.confirm((text) => host.query(text))
+      const sessions = await fixture.query(find)
+      expect(sessions).toEqual([
+        [expect.anything(), expect.stringMatching(/127.0.0.1|localhost/), expect.anything()],
+      ])
+      await fixture.query(end.replace(/\d+/, String(sessions[0]?.[0])))
+      await lease.release()
+      expect((await holdfastOf().lock('silent').acquire()).held).toBe(true)
     })
 
     test('delays a detach until the transaction ends, and then confirms the adopted lease', async () => {
