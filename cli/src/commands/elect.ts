@@ -5,6 +5,7 @@ import { EXIT_CODES } from '../exit.js'
 import { interruptible, unlessAborted } from '../interruptible.js'
 import { log } from '../output/print.js'
 import { quoted } from '../output/text.js'
+import { reportDelays } from '../output/warnings.js'
 import { ParentWatch } from '../running/nesting.js'
 import {
   supervise,
@@ -16,6 +17,8 @@ import { isHeldByOwners } from './holders.js'
 import { exitCodeOf, prepareCommand, type HolderOptions, type CommandArgv } from './wrapped-command.js'
 
 const REFUSAL_RETRY_DELAY_MS = 1_000
+/** The default of the library's `longWait`, after which it reports the failures that it retries itself. */
+const REPORT_REFUSAL_AFTER_MS = 30_000
 
 /**
  * Campaigns for leadership and runs a command while this process is the leader. If leadership is lost and
@@ -29,6 +32,7 @@ export async function elect(
 ): Promise<number> {
   const { command, settings } = prepareCommand(argv, options)
   const outcome = await withConnection(options, settings, async (holdfast) => {
+    reportDelays()
     const kind = { fenced: true } as const
     const parents = new ParentWatch(
       name,
@@ -80,11 +84,17 @@ function runTerm(leader: Leader, command: SupervisedCommand, parents?: ParentWat
  * refuses the request. The first term showed that the credentials work, so a refusal is probably temporary.
  */
 async function runNextTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOutcome> {
+  let reportAtMs: number | undefined
   for (;;) {
     try {
       return await runTerm(leader, command)
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error
+      reportAtMs ??= performance.now() + REPORT_REFUSAL_AFTER_MS
+      if (performance.now() >= reportAtMs) {
+        log(`Still trying: the store refuses the campaign. The last error was: ${error.message}`)
+        reportAtMs = Infinity
+      }
       await interruptible((signal) =>
         sleep(REFUSAL_RETRY_DELAY_MS, undefined, { signal }).catch(() => {
           signal.throwIfAborted()

@@ -7,6 +7,7 @@ import { describeProcess } from '../output/locks.js'
 import { print } from '../output/print.js'
 import { withScanNotice } from '../output/scan-notice.js'
 import { formatJson, quoted, escapeUnprintable } from '../output/text.js'
+import { reportDelays } from '../output/warnings.js'
 import type { OutputOptions } from './inspect.js'
 
 /** Prints the current leader, then prints a line whenever the leader changes. Runs until interrupted. */
@@ -14,6 +15,7 @@ export async function observe(name: string, options: OutputOptions): Promise<voi
   const format = options.json === true ? formatLeaderJson : formatLeaderText
   const printLeaders = (holdfast: Holdfast): Promise<void> =>
     interruptible(async (signal) => {
+      reportDelays()
       for await (const leader of holdfast.leader(name).observe({ signal })) print(format(leader))
     }).catch(async (error: unknown) => {
       if (!(error instanceof WrongTypeError)) throw error
