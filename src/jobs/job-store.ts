@@ -2,6 +2,7 @@ import { EngineError } from '../engine/engine.js'
 import type { ReplyOf, TickOperation, WrongTypeReply } from '../engine/operations.js'
 import { ClosedError, WrongTypeError } from '../errors.js'
 import type { CallRuntime } from '../lease/commands/call-runtime.js'
+import { FailureStreak } from '../lease/commands/failure-streak.js'
 import { toEngineError, toUnavailableError } from '../lease/commands/failures.js'
 import { RetriedRequest } from '../lease/commands/request.js'
 import type { Target } from '../lease/targets/target.js'
@@ -13,12 +14,15 @@ export class JobStore {
   readonly job: Target
   /** How long an operation is retried. It is at least one `commandTimeout`. */
   readonly retryMs: number
+  /** Reports a step that is retried for long. */
+  readonly failures: FailureStreak
   #hasChanges = false
 
   constructor(runtime: CallRuntime, job: Target, retryMs = 0) {
     this.runtime = runtime
     this.job = job
     this.retryMs = Math.max(retryMs, runtime.commands.timeoutMs)
+    this.failures = new FailureStreak(runtime, job.displayName)
   }
 
   /** @throws UnavailableError, ReplicationError, WrongTypeError, ClosedError */
@@ -27,7 +31,7 @@ export class JobStore {
     const { clock, commands } = runtime
     const request = new RetriedRequest(
       runtime,
-      (delivery, options) => commands.send(operation, delivery, options),
+      (delivery, options) => this.failures.follow(() => commands.send(operation, delivery, options)),
       true,
     )
     const isWrite = !operation.op.endsWith('.inspect')

@@ -24,15 +24,15 @@ export class LoginWatch {
   }
 
   /**
-   * Warns when the store begins to refuse logins.
+   * Warns when the store begins to refuse logins, and returns whether it refuses them.
    * @throws UnavailableError once a database has refused them for a minute, so that the program can restart
    */
-  check(): void {
+  check(): boolean {
     const { clock, commands } = this.#runtime
     const refusal = commands.engine.refusedLogin
     if (refusal === undefined) {
       this.#refusedSinceMs = undefined
-      return
+      return false
     }
     const error = toUnavailableError(withEndpoint(refusal, commands.engine), this.#name)
     const givesUp = refusal.kind === 'refused'
@@ -45,6 +45,7 @@ export class LoginWatch {
     const isNew = refusal.cause !== this.#lastCause
     this.#lastCause = refusal.cause
     if (givesUp && isNew && clock.now() - this.#refusedSinceMs >= GIVE_UP_AFTER_MS) throw error
+    return true
   }
 
   /** Runs `wait` with a signal that follows `signal`, and also aborts with the error of {@link check}. */
@@ -52,7 +53,7 @@ export class LoginWatch {
     const controller = new AbortController()
     const checks = new PeriodicCheck(this.#runtime.clock, CHECK_INTERVAL_MS, () => {
       try {
-        this.check()
+        if (this.check()) this.#runtime.waitMonitor.markFailuresWarned(this.#name)
       } catch (error) {
         controller.abort(error)
       }

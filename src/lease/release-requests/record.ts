@@ -91,12 +91,17 @@ export class RequestRecord {
     { interrupt, deadlineMs }: Limits,
   ): Promise<ReplyOf<O>> {
     const runtime = this.#runtime
+    const startedAtMs = runtime.clock.now()
+    const onFailure = (error: unknown): never => {
+      runtime.waitMonitor.recordFailure(this.#latch.displayName, error, startedAtMs)
+      throw error
+    }
     const request = new RetriedRequest(
       runtime,
       (delivery, options) =>
         interrupt.fired
           ? Promise.reject(abandonedError())
-          : runtime.commands.send(operation, delivery, options),
+          : runtime.commands.send(operation, delivery, options).catch(onFailure),
       operation.op === 'latch.inspect',
     )
     const limitMs = Math.max(deadlineMs, interrupt.wholeCall?.deadlineMs ?? Infinity)

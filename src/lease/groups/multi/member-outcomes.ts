@@ -17,7 +17,7 @@ export class MemberOutcomes {
   constructor(runtime: LockRuntime, call: LockCall) {
     this.#runtime = runtime
     this.#call = call
-    this.#outage = new Outage(runtime)
+    this.#outage = new Outage(runtime, call.displayName)
   }
 
   /** Whether `waitTime` has run out, or an outage has lasted for `unavailableAfter`. */
