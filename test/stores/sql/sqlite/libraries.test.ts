@@ -7,6 +7,18 @@ import { isBusy, translateError } from '../../../../src/stores/sql/sqlite/errors
 import { loadLibrary } from '../../../../src/stores/sql/sqlite/library.js'
 import { lockFileForTest } from './lock-file.js'
 
+test.for(['Database', 'DatabaseSync'])("opens node:sqlite's class if it is named only %s", async (name) => {
+  const Database = createRequire(import.meta.url)('libsql') as new () => object
+  const getBuiltinModule = process.getBuiltinModule.bind(process)
+  const spy = vi
+    .spyOn(process, 'getBuiltinModule')
+    .mockImplementation((id) => (id === 'node:sqlite' ? { [name]: Database } : getBuiltinModule(id)))
+  onTestFinished(() => spy.mockRestore())
+  const database = (await loadLibrary(undefined)).open(':memory:')
+  onTestFinished(() => void database.close())
+  expect(database).toBeInstanceOf(Database)
+})
+
 describe('without node:sqlite', () => {
   const WORKING = `module.exports = require(${JSON.stringify(createRequire(import.meta.url).resolve('libsql'))})`
   /** better-sqlite3 loads its add-on when the first database is opened. */
