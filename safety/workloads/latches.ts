@@ -32,12 +32,16 @@ export async function latchRound(holdfast: Holdfast, latchName: string): Promise
     for (let step = 1; step < INITIAL_LATCH_COUNT; step++) await countDownLatch.countDown()
     lastCountDownAt = now()
     await countDownLatch.countDown()
+    // The time limit starts only now, because the count-downs can be slow on a loaded machine.
+    const timer = setTimeout(() => abortController.abort(), OPEN_WITHIN_MS)
+    const openedAt = await openedAtPromise
+    clearTimeout(timer)
     return {
       is: 'latch',
       latch: latchName,
       from: startedAt,
       lastAt: lastCountDownAt,
-      openedAt: (await openedAtPromise) ?? null,
+      openedAt: openedAt ?? null,
     }
   } catch {
     abortController.abort()
@@ -51,12 +55,13 @@ export async function latchRound(holdfast: Holdfast, latchName: string): Promise
   }
 }
 
-/** Waits for the latch. Returns the time at which it opened, or undefined after a timeout or an error. */
+/** Waits for the latch. Returns the time at which it opened, or undefined after an abort or an error. */
 async function waitUntilOpen(
   countDownLatch: CountDownLatch,
   signal: AbortSignal,
 ): Promise<number | undefined> {
-  const isOpen = await countDownLatch.tryWait({ waitTime: OPEN_WITHIN_MS, signal }).catch(() => false)
+  // A call without a `waitTime` would give up during an outage.
+  const isOpen = await countDownLatch.tryWait({ waitTime: 3_600_000, signal }).catch(() => false)
   return isOpen ? now() : undefined
 }
 

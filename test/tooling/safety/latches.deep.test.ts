@@ -1,6 +1,8 @@
-/** Tests the latch check on synthetic histories. */
-import { expect, test } from 'vitest'
+/** Tests the latch check on synthetic histories, and the time limit of its workload. */
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { mayRemain } from '../../../safety/checks/leftovers.js'
+import { latchRound } from '../../../safety/workloads/latches.js'
+import { connect, ManualClock } from '../../../src/index.js'
 import { Scenario } from './scenario.js'
 
 const latch = 'latch of 1.1#1'
@@ -28,6 +30,31 @@ test('the latch check tolerates a violation only when the server lost data while
   expect(opened(null).coordinator(30, { is: 'rolled-back', from: 20, why: 'renewals' }).failedChecks).toEqual(
     [],
   )
+})
+
+test.for([
+  ['opens if each count-down takes 15 s', 4, true],
+  ['does not open if a count-down is lost', 3, false],
+] as const)('the workload records that a latch %s', async ([, appliedCount, isOpen]) => {
+  const clock = new ManualClock()
+  const holdfast = await connect('memory:', { clock })
+  onTestFinished(() => holdfast.close({ drain: 0 }))
+  const slowLatch = holdfast.countDownLatch(latch)
+  const countDown = slowLatch.countDown.bind(slowLatch)
+  let sentCount = 0
+  vi.spyOn(holdfast, 'countDownLatch').mockReturnValue(slowLatch)
+  vi.spyOn(slowLatch, 'countDown').mockImplementation(async () => {
+    await new Promise((resolve) => setTimeout(resolve, 15_000))
+    return ++sentCount <= appliedCount ? countDown() : 0
+  })
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const round = latchRound(holdfast, latch)
+  for (let second = 0; second < 90; second++) {
+    await clock.advance(1_000)
+    await vi.advanceTimersByTimeAsync(1_000)
+  }
+  expect((await round)?.openedAt).toEqual(isOpen ? expect.any(Number) : null)
 })
 
 test("a latch's counter may remain after the safety run, but its idempotency records need a TTL", () => {
