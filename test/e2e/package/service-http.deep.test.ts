@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { Agent, get, type IncomingMessage } from 'node:http'
 import { get as getSecurely } from 'node:https'
 import { buffer, text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { makeCertificates } from '../../support/access.js'
 import { freePort } from '../../support/ports.js'
@@ -25,6 +26,12 @@ async function app({ url }, response) {
   if (url === '/large') return response.end(Buffer.alloc(${SIZE}))
   if (url === '/connections') return response.end(String(lastResponses.size))
   if (url === '/work') void work()
+  if (url === '/slow') {
+    console.log('working')
+    await work()
+    const { now } = Date
+    Date.now = () => now() + 7_200_000
+  }
   if (url === '/hang') void holdfast.lock('lock:order').using(() => new Promise(() => {}))
   if (url === '/forget') await holdfast.lock('lock:order').acquire()
   response.writeHead(202).end()
@@ -114,6 +121,18 @@ test("serves a busy keep-alive client's next request, and then ends its connecti
   await text(await service.request('/', {}, agent))
   const exit = service.terminate()
   await service.untilPrinted('stopping')
+  expect((await service.request('/', {}, agent)).resume().headers.connection).toBe('close')
+  expect(await exit).toMatchObject(CLEAN_EXIT)
+})
+
+test('counts the quiet time from the end of a slow request', async () => {
+  const service = await startService(['Date.now() + 500', 'Date.now() + 3_600_000'])
+  const agent = new Agent({ keepAlive: true })
+  const slowResponse = service.request('/slow', {}, agent)
+  await service.untilPrinted('working')
+  const exit = service.terminate()
+  await text(await slowResponse)
+  await sleep(300) // a service whose quiet time is over closes the connection meanwhile
   expect((await service.request('/', {}, agent)).resume().headers.connection).toBe('close')
   expect(await exit).toMatchObject(CLEAN_EXIT)
 })
