@@ -1,17 +1,25 @@
 /** Connects Node's own `Socket` and `Server` objects to the simulated network instead of the kernel. */
 import { AsyncResource } from 'node:async_hooks'
-import { Socket, type Server } from 'node:net'
+import dns from 'node:dns'
+import { Socket, type LookupFunction, type Server } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import type { Receiver } from './network.js'
+import type { Connection, Receiver } from './network.js'
 import type { SimProcess } from './process.js'
 
 const HOST = '127.0.0.1'
 
 /** Reads `(port, host?, callback?)` and `(options, callback?)`, also in the array that `net.connect` passes. */
-function parseArguments(args: unknown[]): { port: number; callback: (() => void) | undefined } {
+function parseArguments(args: unknown[]) {
   const [first, ...rest] = args.flat()
+  const options = (typeof first === 'object' ? first : { port: first, host: rest[0] }) as {
+    port?: unknown
+    host?: unknown
+    lookup?: LookupFunction
+  }
   return {
-    port: Number(typeof first === 'object' ? (first as { port?: unknown }).port : first),
+    port: Number(options.port),
+    host: String(options.host),
+    lookup: options.lookup ?? dns.lookup,
     callback: rest.find((arg) => typeof arg === 'function') as (() => void) | undefined,
   }
 }
@@ -83,16 +91,17 @@ function attach(socket: Socket, port: number, peer: { send(bytes: Buffer): void;
   }
 }
 
-/** Replaces `Socket.prototype.connect`. */
+/** Replaces `Socket.prototype.connect`. Only names that end in `.test` are looked up, by a test's own `dns.lookup`. */
 export function connectSocket(this: Socket, process: SimProcess, ...args: unknown[]): Socket {
   if (this instanceof TLSSocket) throw new Error('TLS cannot be simulated')
-  const { port, callback } = parseArguments(args)
+  const { port, host, lookup, callback } = parseArguments(args)
   if (callback !== undefined) this.once('connect', callback)
   define(this, { connecting: true })
-  const connection = process.simulation.network.connect(process, port, {
+  let connection: Connection | undefined
+  const receiver = {
     ...attach(this, port, {
-      send: (bytes) => connection.requests.send(bytes),
-      close: () => connection.requests.close(),
+      send: (bytes) => connection?.requests.send(bytes),
+      close: () => connection?.requests.close(),
     }),
     onOpen: AsyncResource.bind(() => {
       if (this.destroyed) return
@@ -100,7 +109,13 @@ export function connectSocket(this: Socket, process: SimProcess, ...args: unknow
       this.emit('connect')
       this.emit('ready')
     }),
+  }
+  const onResolved = AsyncResource.bind((error: Error | null) => {
+    if (error !== null) this.destroy(error)
+    else if (!this.destroyed) connection = process.simulation.network.connect(process, port, receiver)
   })
+  if (host.endsWith('.test')) lookup(host, { all: true }, onResolved)
+  else connection = process.simulation.network.connect(process, port, receiver)
   return this
 }
 

@@ -20,6 +20,8 @@ export interface ConnectionWait {
   readonly clock: Clock
   readonly timeoutMs: number
   readonly keepAlive?: boolean
+  /** If set, the request waits this long, and `timeoutMs` applies only to each login and statement. */
+  readonly totalMs?: number
 }
 
 /** The callbacks that settle a request for a connection. */
@@ -72,9 +74,9 @@ export class ConnectionQueue {
         reject(error)
       },
     }
-    const { clock, timeoutMs, keepAlive = false } = wait ?? this.#options
-    const onTimeout = (): void => waiter.reject(this.#options.timeoutError(timeoutMs))
-    const timer = setReplyTimer(onTimeout, timeoutMs, { clock, keepAlive })
+    const { clock, timeoutMs, totalMs = timeoutMs, keepAlive = false } = wait ?? this.#options
+    const onTimeout = (): void => waiter.reject(this.#options.timeoutError(totalMs))
+    const timer = setReplyTimer(onTimeout, totalMs, { clock, keepAlive })
     queue.add(waiter)
     if (delivery) delivery.onAbandon = () => waiter.reject(abandonedError())
     if (delivery?.abandoned) waiter.reject(abandonedError())

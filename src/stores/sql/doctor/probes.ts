@@ -65,8 +65,8 @@ export async function probeNotifications({
   const ignore = (): void => undefined
   const connection = new ListenConnection(listener, { onMessage: ignore, onDrop: ignore }, notify)
   try {
-    await withTimeout(timeoutMs, connection.ready, true)
-    await withTimeout(timeoutMs + PROBE_TIMEOUT_MS, connection.subscribe(channel), true)
+    await withTimeout(2 * timeoutMs + PROBE_TIMEOUT_MS, connection.ready, true)
+    await withTimeout(timeoutMs, connection.subscribe(channel), true)
     return true
   } catch (error) {
     if (LISTEN_ERRORS.isRefusal(error)) return false

@@ -1,7 +1,7 @@
 import { backoffMs } from '../../../util/timeouts.js'
 import { shuffled } from '../../../util/objects.js'
 import type { Host } from '../../address/syntax.js'
-import { groupByFamily, resolveEndpoints, type Endpoint } from './endpoints.js'
+import { groupByFamily, resolveEndpoints, withLookupTimeout, type Endpoint } from './endpoints.js'
 
 const INITIAL_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 1_000
@@ -16,6 +16,8 @@ export class ServerList {
   readonly #addressCounts = new Map<Host, number>()
   /** The current server's addresses that have not been tried yet. */
   #untriedEndpoints: Endpoint[] = []
+  /** Gives a lookup's result to the latest call of `next`, if that still waits. */
+  #onResolved: ((endpoints: Endpoint[]) => void) | undefined
   #lastEndpoint: Endpoint | undefined
   #nextIndex = 0
   #failedServerCount = 0
@@ -31,9 +33,12 @@ export class ServerList {
     return this.#servers.reduce((sum, server) => sum + (this.#addressCounts.get(server) ?? 1), 0)
   }
 
-  /** Returns the next address to try. Rejects if its host name does not resolve within `timeoutMs`. */
+  /**
+   * Returns the next address to try. Rejects if no host name resolves within `timeoutMs`. An overdue lookup goes on
+   * beside the next one, and the first to succeed is used.
+   */
   async next(timeoutMs: number): Promise<Endpoint> {
-    if (this.#untriedEndpoints.length === 0) this.#untriedEndpoints = await this.#resolveNextServer(timeoutMs)
+    if (this.#untriedEndpoints.length === 0) await this.#resolveNextServer(timeoutMs)
     this.#lastEndpoint = this.#untriedEndpoints.shift()
     if (this.#lastEndpoint === undefined) throw new Error('the host name has no IP address')
     return this.#lastEndpoint
@@ -60,10 +65,18 @@ export class ServerList {
     this.#untriedEndpoints = []
   }
 
-  async #resolveNextServer(timeoutMs: number): Promise<Endpoint[]> {
+  async #resolveNextServer(timeoutMs: number): Promise<void> {
     const server = this.#servers[this.#nextIndex++ % this.#servers.length]
     if (server === undefined) throw new RangeError('An ensemble needs at least one server')
-    const endpoints = groupByFamily(await resolveEndpoints(server, timeoutMs)).flatMap(shuffled)
+    const resolved = new Promise<Endpoint[]>((resolve, reject) => {
+      this.#onResolved = resolve
+      this.#resolve(server).then((endpoints) => this.#onResolved?.(endpoints), reject)
+    })
+    this.#untriedEndpoints = await withLookupTimeout(server, timeoutMs, resolved)
+  }
+
+  async #resolve(server: Host): Promise<Endpoint[]> {
+    const endpoints = groupByFamily(await resolveEndpoints(server)).flatMap(shuffled)
     this.#addressCounts.set(server, Math.max(1, endpoints.length))
     // The address that has just failed goes last.
     const sortRank = ({ ip, port }: Endpoint): number =>

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { messageOf } from '../../../util/errors.js'
 import type { EnsembleServer, UnavailableServer, TestLockFailure } from '../../../engine/facts.js'
 import { formatHost, type Host } from '../../address/syntax.js'
-import { groupByFamily, describeEndpoint, resolveEndpoints } from '../clients/endpoints.js'
+import { groupByFamily, describeEndpoint, resolveEndpoints, withLookupTimeout } from '../clients/endpoints.js'
 import { hasCode } from '../clients/errors.js'
 import { readStatus, sendCommand, type ProbeOptions } from '../clients/four-letter-words.js'
 import type { ClientSession } from '../clients/client-session.js'
@@ -23,7 +23,9 @@ export async function probeHost(
 ): Promise<readonly ServerFacts[]> {
   let unreachableServerFacts: readonly ServerFacts[] | undefined
   try {
-    for (const endpoints of groupByFamily(await resolveEndpoints(server, options.timeoutMs))) {
+    for (const endpoints of groupByFamily(
+      await withLookupTimeout(server, options.timeoutMs, resolveEndpoints(server)),
+    )) {
       const formatEndpoint = endpoints.length === 1 ? formatHost : describeEndpoint
       const facts = await Promise.all(
         endpoints.map((endpoint) => probeServer(formatEndpoint(endpoint), { ...options, endpoint })),

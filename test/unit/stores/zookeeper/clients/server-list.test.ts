@@ -1,5 +1,7 @@
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { ServerList } from '../../../../../src/stores/zookeeper/clients/server-list.js'
+import { simulateEachTest } from '../../../../sim/each-test.js'
+import { NameServer } from '../../../../support/name-server.js'
 import { resolveNames } from '../../../../support/zookeeper/dns.js'
 
 const [A, B, C] = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
@@ -65,4 +67,17 @@ it('ServerList backs off after each failed round, longer each time, up to a seco
   list.recordSuccess()
   expect([list.recordFailure(), list.recordFailure()]).toEqual([0, 0])
   expect(list.recordFailure()).toBeLessThanOrEqual(50)
+})
+
+describe('with lookups of 5 s', () => {
+  simulateEachTest()
+
+  it.each([1, 3])('ServerList uses an overdue lookup of one of %i names', async (count) => {
+    const names = new NameServer()
+    names.delayMs = 5_000
+    const list = listOf(...Array.from({ length: count }, (_, index) => `${index}.${names.host}`))
+    for (let attempt = 0; attempt < 2; attempt++) await expect(list.next(2_000)).rejects.toThrow('DNS lookup')
+    expect(await list.next(2_000)).toMatchObject({ ip: A })
+    expect(names.lookupCount).toBe(count)
+  })
 })
