@@ -30,6 +30,7 @@ export const BINDINGS = {
     },
     // The integration tests cover waiters for a plain lock, the full run all other waiters.
     starvation: { integration: ['ioredis6'], full: ['ioredis6'] },
+    'slow-replies': { full: ['ioredis6'], deep: ['ioredis6'] },
   },
   sql: {
     contract: { full: DATABASES, deep: ['mysql', 'mariadb'] },
@@ -50,6 +51,7 @@ export const BINDINGS = {
     settings: MYSQL_IN_DEEP_RUN,
     rows: { full: ['postgres', 'mariadb'] },
     silence: { full: ['postgres', 'mariadb'] },
+    'slow-replies': { full: ['postgres', 'mariadb'], deep: ['postgres', 'mysql'] },
     innodb: { full: ['mariadb'], deep: ['mysql'] },
     // PostgreSQL runs these from files in test/stores/sql/postgres, which add tests of their own.
     confirm: { full: ['mariadb'], deep: ['mysql'] },
@@ -62,6 +64,7 @@ export const BINDINGS = {
     // The default is 3.8, or the installation that HOLDFAST_ZOOKEEPER names.
     starvation: { deep: ['default'] },
     standby: { full: ['default'] },
+    'slow-replies': { full: ['default'], deep: ['default'] },
   },
 } as const
 

@@ -18,6 +18,7 @@ import { rowFaults } from '../../faults/databases/rows.suite.js'
 import { MARIADB, MYSQL, POSTGRES } from '../../faults/databases/fixture.js'
 import { serverFaults } from '../../faults/databases/server.suite.js'
 import { settingFaults } from '../../faults/databases/settings.suite.js'
+import { slowRepliesSuite } from '../../faults/slow-replies.suite.js'
 import { historiesOnDatabase } from '../../properties/databases.suite.js'
 import { MYSQL_CLIENTS, POSTGRES_CLIENTS } from '../../support/databases/clients.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
@@ -121,6 +122,7 @@ export const BINDERS: Binders<'sql'> = {
   settings: (db) => settingFaults(DATABASES[db]),
   rows: (db) => rowFaults(DATABASES[db]),
   silence: (db) => deadConnectionTests(fastServer(db), POOLS[DRIVERS[db]]),
+  'slow-replies': (db, run) => slowRepliesSuite(contractServer(db), { run, concurrent: db !== 'postgres' }),
   innodb: (db) => innodbFaults(DATABASES[db]),
   confirm: (db) => confirmSuite(DATABASES[db], { pool: DRIVERS[db], connect: connectUser }),
   'sql-guard': (db) => mysqlGuardSuite(fastServer(db)),

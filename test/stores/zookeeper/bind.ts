@@ -5,6 +5,7 @@ import { declareZookeeperContracts } from '../../contract/zookeeper-contracts.js
 import { startForSuite } from '../../contract/servers.js'
 import { standbySuite } from '../../contract/standby.suite.js'
 import { starvationSuite } from '../../contract/starvation.suite.js'
+import { slowRepliesSuite } from '../../faults/slow-replies.suite.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 
 const OBJECTS = {
@@ -12,11 +13,18 @@ const OBJECTS = {
   '3.9': ['fenced', 'group', 'leader', 'permits', 'read-write', 'multi-lock'],
 } as const
 
+const startFast = () => startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } })
+
 export const BINDERS: Binders<'zookeeper'> = {
   contract: (version) => declareZookeeperContracts(version, OBJECTS[version]),
   starvation: () => {
-    const start = () => startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } })
-    starvationSuite({ open: latencyEnvironmentsOn(startForSuite(start)), ordered: true, concurrent: true })
+    starvationSuite({
+      open: latencyEnvironmentsOn(startForSuite(startFast)),
+      ordered: true,
+      concurrent: true,
+    })
   },
   standby: () => standbySuite(startForSuite(startZookeeper)),
+  'slow-replies': (_version, run) =>
+    slowRepliesSuite(startForSuite(startFast), { run, concurrent: true, lacks: ['mutex', 'spinLock'] }),
 }

@@ -111,6 +111,11 @@ export class LocalQueueEntry implements NodeSpec {
     return this.#pendingDiscard !== undefined
   }
 
+  /** Whether the entry may still hold its lock: it has not ended, and the deletion of its node has not begun. */
+  get isLive(): boolean {
+    return this.#state !== 'ended' && !this.isDiscarded
+  }
+
   /** The category of notifications that wake this entry's waiters, such as `lock` or `semaphore`. */
   get family(): Topic['family'] {
     return TOPIC_FAMILY_BY_NODE_KIND[this.kind]
