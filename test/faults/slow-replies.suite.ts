@@ -34,7 +34,7 @@ const lock: Make = (holdfast, name) => holdfast.lock(name)
 const write: Make = (holdfast, name) => holdfast.readWriteLock(name).write
 const permits = (holdfast: Holdfast, name: string) => holdfast.permitSemaphore(name, { permits: 2 })
 const allPermits: Make = (holdfast, name) => ({
-  acquire: (options) => permits(holdfast, name).acquire({ ...options, permits: 2 }),
+  acquire: (options) => permits(holdfast, name).acquire(2, options),
 })
 
 /** Each object, and what its rival takes if that differs. */
@@ -196,6 +196,8 @@ async function runTrial({ port, url }: Server, other: Holdfast, { kind, call, le
   const replyCount = answered.size
   if (challenged !== undefined && step !== undefined)
     await Promise.race([challenged.overlaps, sleep(DELAY_MS + leaseTime)])
+  // `close()` leaves a lost lease to its holder.
+  await challenged?.lease.release()
   await holdfast.close({ drain: 0 })
   return { replyCount, overlaps: await challenged?.overlaps }
 }
@@ -222,14 +224,13 @@ export function slowRepliesSuite(
       async ([kind, , call]) => {
         await using other = await connect(server().url, PATIENT)
         const { replyCount } = await runTrial(server(), other, { kind, call, leaseTime: 2 * DELAY_MS })
-        const trials = Array.from({ length: replyCount }, (_, step) =>
+        const trials = Array.from({ length: Math.max(1, replyCount) }, (_, step) =>
           leaseTimes.map(async (leaseTime) => {
             const { overlaps } = await runTrial(server(), other, { kind, call, leaseTime, step })
             return { step, leaseTime, overlaps }
           }),
         )
         const results = await Promise.all(trials.flat())
-        console.log('COUNT', kind, replyCount, results.map((r) => r.overlaps).join())
         expect(results.filter(({ overlaps }) => overlaps === true)).toEqual([])
         expect(
           results.map(({ overlaps }) => overlaps),

@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto'
+import type { CommandOptions } from '../commands/commands.js'
 import { abandonedError, EngineError, newDelivery } from '../../engine/engine.js'
 import type { CountReply, LatchSet, ReplyOf, LatchInspect } from '../../engine/operations.js'
 import { RELEASE_REQUEST_TTL_MS, releaseRequestNameOf } from '../../engine/operations/latch.js'
@@ -65,12 +66,16 @@ export class RequestRecord {
    */
   async poll(): Promise<number> {
     const { clock, commands } = this.#runtime
-    const options = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false }
+    const options = (): CommandOptions => ({
+      deadlineMs: clock.now() + commands.timeoutMs,
+      stepLimitMs: Infinity,
+      keepAlive: false,
+    })
     const inspect: LatchInspect = { op: 'latch.inspect', name: this.name }
-    const reply = await commands.send(inspect, newDelivery(), options)
+    const reply = await commands.send(inspect, newDelivery(), options())
     if (reply.outcome !== 'missing' || commands.engine.traits.watchesOnlyExisting !== true) return idOf(reply)
-    await commands.send(this.#setOperation(NO_REQUEST), newDelivery(), options)
-    return idOf(await commands.send(inspect, newDelivery(), options))
+    await commands.send(this.#setOperation(NO_REQUEST), newDelivery(), options())
+    return idOf(await commands.send(inspect, newDelivery(), options()))
   }
 
   #setOperation(count: number): LatchSet {

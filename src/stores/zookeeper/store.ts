@@ -9,7 +9,7 @@ import { collectFacts } from './doctor/collect-facts.js'
 import { toEngineError } from './znodes/errors.js'
 import { ZnodeSession, type ZnodeSessionOptions } from './znodes/session.js'
 
-type StoreConfig = SessionConfig & Pick<ZnodeSessionOptions, 'maxEphemeralBytes'>
+type StoreConfig = SessionConfig & Pick<ZnodeSessionOptions, 'maxEphemeralBytes' | 'clockDrift'>
 
 /** Opens sessions with one ZooKeeper ensemble, and probes its servers for the health report of `doctor()`. */
 export class ZooKeeperStore {
@@ -34,10 +34,14 @@ export class ZooKeeperStore {
    * `EngineError`, whose kind is `refused` if a retry would not help.
    */
   async open(keepAlive: boolean, monitor?: ConnectMonitor): Promise<ZnodeSession> {
-    const { address, maxEphemeralBytes } = this.#config
+    const { address, maxEphemeralBytes, clockDrift } = this.#config
     try {
       const session = await openSession(this.#config, keepAlive, monitor)
-      return new ZnodeSession(session, this.#processLabel, { root: address.root, maxEphemeralBytes })
+      return new ZnodeSession(session, this.#processLabel, {
+        root: address.root,
+        maxEphemeralBytes,
+        clockDrift,
+      })
     } catch (error) {
       throw toEngineError(error)
     }

@@ -362,6 +362,10 @@ export class ClientSession {
     }
     const connection = new Connection(parameters, this.#clock, {
       onEvent: (event, path) => this.#watches.dispatch(event, path),
+      onReply: (sentAtMs) => {
+        // A login advances no operation.
+        if (this.#state === 'up') for (const listener of this.#listeners) listener.onReply?.(sentAtMs)
+      },
       onLost: (cause) => this.#onConnectionLost(connection, cause),
     })
     this.#connection = connection

@@ -53,6 +53,8 @@ export interface ConnectParameters {
 export interface ConnectionEvents {
   /** A watch has fired. `event` is ZooKeeper's event type, and `path` includes the root. */
   onEvent(event: number, path: string): void
+  /** A request that was sent at `sentAtMs` has been answered, with a result or an error. */
+  onReply?(sentAtMs: number): void
   /** The connection was lost after its handshake. Pending requests reject after this call. */
   onLost(cause: Error): void
 }
@@ -326,6 +328,7 @@ export class Connection {
       this.#parameters.replyTimeout.recordWrite(durationMs, this.#sessionTimeoutMs)
     }
     if (this.#pendingRequests.length === 0) this.#socket.unref()
+    this.#events.onReply?.(pendingRequest.validity.sentAtMs)
     if (result instanceof ZooKeeperError) pendingRequest.reject(result)
     else pendingRequest.resolve(result)
   }

@@ -40,6 +40,8 @@ export interface SessionListener {
   onDown?(cause: Error): void
   /** The session is connected again. Watches are restored, but events may have been missed. */
   onUp?(): void
+  /** The server has answered a request that was sent at `sentAtMs`, and thus all earlier ones. Pings do not count. */
+  onReply?(sentAtMs: number): void
   /**
    * The session has expired or was closed (`Closed`). Called once, after all watchers have received `ended`.
    * The client never infers expiry from a timeout: while no server is reachable, the state stays `down`.

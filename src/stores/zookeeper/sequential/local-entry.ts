@@ -3,7 +3,7 @@ import type { Clock, Timer } from '../../../util/clock.js'
 import type { Topic } from '../../../engine/engine.js'
 import type { QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import { SerialQueue } from '../../../util/defer.js'
-import type { NodeSpec, QueueNode } from '../znodes/types.js'
+import type { Confirmation, NodeSpec, QueueNode } from '../znodes/types.js'
 import type { ZnodeSession } from '../znodes/session.js'
 import type { PathAllocation } from '../znodes/ephemeral-budget.js'
 
@@ -30,12 +30,8 @@ interface InheritedNode {
   readonly state?: EntryState
 }
 
-/**
- * When a queue node was created, which is a time at which the session was known to be alive. `confirmedAtMs`
- * is on the monotonic clock, and `wallMs` is on the wall clock.
- */
-interface NodeCreationConfirmation {
-  readonly confirmedAtMs: number
+/** The write that created a queue node, and its time on the wall clock. */
+interface NodeCreationConfirmation extends Confirmation {
   readonly wallMs: number
 }
 
@@ -57,8 +53,8 @@ export class LocalQueueEntry implements NodeSpec {
   count = 1
   /** When this entry's node was created. Undefined if the reply to the create request was lost. */
   creation: NodeCreationConfirmation | undefined
-  /** The time of the last successful ZooKeeper write that showed that the lock was still held. */
-  confirmedAtMs = 0
+  /** The last successful ZooKeeper write that showed that the lock was still held. */
+  confirmation: Confirmation | undefined
   /** When the hold expires; `Infinity` while the owner waits. */
   expiresAtMs: number = Infinity
   /** When the minimum hold time (`minHold`) ends. The node is kept until then, even after a release. */

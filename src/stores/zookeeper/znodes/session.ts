@@ -38,10 +38,12 @@ const SEQUENCE_PLACEHOLDER = '0000000000'
  */
 const UNREADABLE_PRESENCE_CODES = ['NoNode', 'NoAuth'] as const
 
-/** The root path on the server, and the option `zookeeper.maxEphemeralBytes`. */
+/** The root path on the server, and the options `zookeeper.maxEphemeralBytes` and `clockDrift`. */
 export interface ZnodeSessionOptions {
   readonly root?: string
   readonly maxEphemeralBytes?: number | undefined
+  /** @defaultValue the largest that the option allows */
+  readonly clockDrift?: number | undefined
 }
 
 /** Options for `confirmNode`, the write that verifies that a queue node still exists. */
@@ -70,14 +72,16 @@ export class ZnodeSession {
   /** The host and pid, stored in each queue node for operators. */
   readonly #processLabel: string
   readonly #root: string
+  readonly #clockDrift: number
   readonly #ephemeralBudget: EphemeralBudget
 
   constructor(
     session: ClientSession,
     processLabel: string,
-    { root = '', maxEphemeralBytes }: ZnodeSessionOptions = {},
+    { root = '', maxEphemeralBytes, clockDrift = 0.5 }: ZnodeSessionOptions = {},
   ) {
     this.#root = root
+    this.#clockDrift = clockDrift
     this.#ephemeralBudget = new EphemeralBudget(root, maxEphemeralBytes)
     this.#session = session
     this.#listings = new SharedListings(session)
@@ -107,6 +111,16 @@ export class ZnodeSession {
 
   listen(listener: SessionListener): () => void {
     return this.#session.listen(listener)
+  }
+
+  /**
+   * Returns the time from which a lease of `ttlMs` counts. After a pause of this process, `confirmedAtMs` is seconds
+   * before the write. A lease that is shorter than `validityMs` may start later by the difference, and still ends
+   * before the session can. Its holder allows for drift only during `ttlMs`, so the allowance for the rest is made here.
+   */
+  leaseStartMs({ sentAtMs, confirmedAtMs }: Confirmation, ttlMs: number): number {
+    const spareMs = Math.max(0, this.validityMs - ttlMs) * (1 - this.#clockDrift)
+    return Math.min(sentAtMs, confirmedAtMs + spareMs)
   }
 
   /**
@@ -242,6 +256,10 @@ export class ZnodeSession {
         const node = remainingNodes[missingIndex ?? -1]
         if (node === undefined) throw toEngineError(error)
         missing.add(node)
+        // Find the other missing nodes in one round trip. One transaction for each could outlast the remaining leases.
+        const laterNodes = remainingNodes.slice(remainingNodes.indexOf(node) + 1)
+        const owners = await Promise.all(laterNodes.map((later) => this.readOwner(later)))
+        for (const [index, later] of laterNodes.entries()) if (owners[index] === undefined) missing.add(later)
       }
     }
   }
@@ -354,7 +372,7 @@ export class ZnodeSession {
    * shorter `durationMs`, the result is earlier by the difference.
    */
   #toConfirmation({ sentAtMs, durationMs }: SessionValidity): Confirmation {
-    return { confirmedAtMs: sentAtMs - Math.max(0, this.validityMs - durationMs) }
+    return { sentAtMs, confirmedAtMs: sentAtMs - Math.max(0, this.validityMs - durationMs) }
   }
 
   /**

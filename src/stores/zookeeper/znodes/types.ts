@@ -28,6 +28,8 @@ export interface NodeSpec {
  * `confirmedAtMs` plus the session's `validityMs`, less a margin for clock drift.
  */
 export interface Confirmation {
+  /** When the write was sent, on the monotonic clock. */
+  readonly sentAtMs: number
   /**
    * The time from which the session's remaining lifetime (`validityMs`) is counted, on the monotonic clock.
    * This is normally when the write was sent. It is earlier if recent heartbeats were late, because the

@@ -7,6 +7,7 @@ import type { Holdfast } from '../../../../src/index.js'
 import { engineOf } from '../../../contract/latency-environment.js'
 import { startForSuite } from '../../../contract/servers.js'
 import { answersSuite } from '../../../faults/answers.js'
+import { eventually } from '../../../support/eventually.js'
 import { openFixture } from './fixture.js'
 
 const fixture = startForSuite(openFixture)
@@ -86,6 +87,50 @@ test.for<[string, RegExp, (owner: string) => Operation]>([
     })
   },
 )
+
+test('a hand-off that is abandoned after its write leaves the node to the holder that releases it', async () => {
+  const { holdfast, cable } = await fixture().proxied()
+  const name = 'late-hand-off'
+  const lease = await holdfast.lock(name).acquire(LEASED)
+  const reply = cable.holdReply(/late-hand-off/)
+  const delivery = newDelivery()
+  const handOff = { op: 'lock.pass', name, owner: lease.owner, nextOwner: 'next', leaseMs: 600_000 } as const
+  const result = Promise.allSettled([engineOf(holdfast).execute(handOff, delivery)])
+  await reply.reached
+  abandon(delivery)
+  reply.release()
+  await result
+  expect(await lease.release()).toBe('released')
+  expect(await fixture().nodes(name)).toEqual([])
+})
+
+test('a permit that an abandoned attempt was granted is deleted if the retry is refused', async () => {
+  const holdfast = await fixture().holdfast()
+  const name = 'refused-retry'
+  const operation = { op: 'permits.acquire', name, owner: 'a'.repeat(32), leaseMs: 600_000 } as const
+  await holdfast.permitSemaphore(name).trySet(1)
+  await engineOf(holdfast).execute(operation, newDelivery())
+  await holdfast.permitSemaphore(name).delete()
+  expect(await engineOf(holdfast).execute(operation, newDelivery())).toEqual({ outcome: 'uninitialised' })
+  await fixture().untilNodes(`${name}/leases`, 0)
+})
+
+test('a renewal that is answered after a hand-off does not bring the earlier hold back', async () => {
+  const { holdfast, cable } = await fixture().proxied()
+  const name = 'late-renewal'
+  const { owner } = await holdfast.lock(name).acquire(LEASED)
+  const engine = engineOf(holdfast)
+  const reply = cable.holdReply(/late-renewal/)
+  const handOff = engine.execute(
+    { op: 'lock.pass', name, owner, nextOwner: 'next', leaseMs: 600_000 },
+    newDelivery(),
+  )
+  await reply.reached
+  const renewal = engine.execute({ op: 'lock.renew', holds: [{ name, owner }], ttlMs: 1 }, newDelivery())
+  await eventually(() => cable.count(/late-renewal\/_c_[\w-]+lock-\d{10}/) === 2, 'the renewal is sent')
+  reply.release()
+  expect(await Promise.all([handOff, renewal])).toEqual([{ outcome: 'granted' }, { results: ['gone'] }])
+})
 
 test('a multi-lock that is refused one member and cannot release the other reports `unknown`', async () => {
   const { holdfast, cable } = await fixture().proxied({ zookeeper: { maxEphemeralBytes: 500 } })
