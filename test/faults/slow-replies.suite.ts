@@ -14,6 +14,7 @@ import {
   type Lease,
 } from '../../src/index.js'
 import type { Run } from '../contract/bindings.js'
+import { REAL_TIMEOUT_MS } from '../sim/each-test.js'
 import { eventually } from '../support/eventually.js'
 import { startProxy, type Request } from '../support/proxy.js'
 import { PATIENT } from './databases/races.js'
@@ -23,6 +24,8 @@ const DELAY_MS = 1_000
 /** The delay of all other replies. It gives a lease time to end between two steps of the next attempt. */
 const LATENCY_MS = 20
 const LEASES_MS = { gate: [900, 1_200], deep: [980, 1_030, 1_070] }
+/** More trials at once would overload a busy machine, so that every command times out. */
+const STEPS_AT_ONCE = 3
 const LONG_LEASE = { leaseTime: 60_000 }
 
 interface Lockable {
@@ -162,7 +165,11 @@ interface Trial {
 async function runTrial({ port, url }: Server, other: Holdfast, { kind, call, leaseTime, step }: Trial) {
   const [makeOwn, makeRival = makeOwn]: readonly [Make, Make?] = OBJECTS[kind]
   using proxy = await startProxy({ port, opaque: true })
-  const options = { ...PATIENT, commandTimeout: COMMAND_TIMEOUT_MS, identity: false }
+  // On a busy machine, retries and new logins would add to the count of replies.
+  const limits = step === undefined ? PATIENT : { ...PATIENT, commandTimeout: COMMAND_TIMEOUT_MS }
+  // On a database, the logins of further connections would add to it too.
+  const pool = /^(postgres|mysql|mariadb)/.test(url) ? { connections: 1 } : {}
+  const options = { ...limits, ...pool, identity: false }
   await using holdfast = createHoldfast(url.replace(`:${port}`, `:${proxy.port}`), options)
   // The first call connects, and loads scripts or prepares statements.
   await (await makeOwn(holdfast, crypto.randomUUID()).acquire()).release()
@@ -179,13 +186,20 @@ async function runTrial({ port, url }: Server, other: Holdfast, { kind, call, le
       return isDue
     })
   }
+  const ended = new AbortController()
   let challenged: { readonly lease: Lease; readonly overlaps: Promise<boolean> } | undefined
   const challenge = (lease: Lease): Lease => {
-    const overlaps = rival.acquire().then(async (rivalLease) => {
-      const { held } = lease
-      await rivalLease.release()
-      return held
-    })
+    const overlaps = rival.acquire({ signal: ended.signal }).then(
+      async (rivalLease) => {
+        const { held } = lease
+        await rivalLease.release()
+        return held
+      },
+      (error: unknown) => {
+        if (error !== ended.signal.reason) throw error
+        return false
+      },
+    )
     challenged = { lease, overlaps }
     return lease
   }
@@ -196,6 +210,8 @@ async function runTrial({ port, url }: Server, other: Holdfast, { kind, call, le
   const replyCount = answered.size
   if (challenged !== undefined && step !== undefined)
     await Promise.race([challenged.overlaps, sleep(DELAY_MS + leaseTime)])
+  // After a call with an unknown outcome, the object may stay taken for much longer than `held` is true.
+  ended.abort()
   // `close()` leaves a lost lease to its holder.
   await challenged?.lease.release()
   await holdfast.close({ drain: 0 })
@@ -212,7 +228,7 @@ export function slowRepliesSuite(
   )
   const leaseTimes = run === 'deep' ? LEASES_MS.deep : LEASES_MS.gate
 
-  describe('slow replies', { concurrent }, () => {
+  describe('slow replies', { concurrent, timeout: REAL_TIMEOUT_MS }, () => {
     beforeAll(async () => {
       // On a database, the first call creates the table.
       await using holdfast = await connect(server().url, PATIENT)
@@ -225,12 +241,21 @@ export function slowRepliesSuite(
         await using other = await connect(server().url, PATIENT)
         const { replyCount } = await runTrial(server(), other, { kind, call, leaseTime: 2 * DELAY_MS })
         const trials = Array.from({ length: Math.max(1, replyCount) }, (_, step) =>
-          leaseTimes.map(async (leaseTime) => {
+          leaseTimes.map((leaseTime) => async () => {
             const { overlaps } = await runTrial(server(), other, { kind, call, leaseTime, step })
             return { step, leaseTime, overlaps }
           }),
         )
-        const results = await Promise.all(trials.flat())
+        const results = []
+        while (trials.length > 0)
+          results.push(
+            ...(await Promise.all(
+              trials
+                .splice(0, STEPS_AT_ONCE)
+                .flat()
+                .map((trial) => trial()),
+            )),
+          )
         expect(results.filter(({ overlaps }) => overlaps === true)).toEqual([])
         expect(
           results.map(({ overlaps }) => overlaps),
