@@ -169,7 +169,7 @@ async function runTrial({ port, url }: Server, other: Holdfast, { kind, call, le
   const limits = step === undefined ? PATIENT : { ...PATIENT, commandTimeout: COMMAND_TIMEOUT_MS }
   // On a database, the logins of further connections would add to it too.
   const pool = /^(postgres|mysql|mariadb)/.test(url) ? { connections: 1 } : {}
-  const options = { ...limits, ...pool, identity: false }
+  const options = { ...limits, ...pool, identity: false } as const
   await using holdfast = createHoldfast(url.replace(`:${port}`, `:${proxy.port}`), options)
   // The first call connects, and loads scripts or prepares statements.
   await (await makeOwn(holdfast, crypto.randomUUID()).acquire()).release()

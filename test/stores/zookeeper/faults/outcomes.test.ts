@@ -107,7 +107,13 @@ test('a hand-off that is abandoned after its write leaves the node to the holder
 test('a permit that an abandoned attempt was granted is deleted if the retry is refused', async () => {
   const holdfast = await fixture().holdfast()
   const name = 'refused-retry'
-  const operation = { op: 'permits.acquire', name, owner: 'a'.repeat(32), leaseMs: 600_000 } as const
+  const operation = {
+    op: 'permits.acquire',
+    name,
+    owner: 'a'.repeat(32),
+    leaseMs: 600_000,
+    total: undefined,
+  } as const
   await holdfast.permitSemaphore(name).trySet(1)
   await engineOf(holdfast).execute(operation, newDelivery())
   await holdfast.permitSemaphore(name).delete()

@@ -7,7 +7,8 @@ import { ManualClock } from '../../../../../src/util/clock.js'
 it.for([0, 0.01, 0.5])(
   'with a clockDrift of %d, no lease starts after its write, or outlasts the longest one that the write confirms',
   (drift) => {
-    const session = new ZnodeSession({ timeoutMs: 30_000 } as ClientSession, '', { clockDrift: drift })
+    const stub: Partial<ClientSession> = { timeoutMs: 30_000 }
+    const session = new ZnodeSession(stub as ClientSession, '', { clockDrift: drift })
     const sentAtMs = 100_000
     for (let confirmedAtMs = sentAtMs - session.validityMs; confirmedAtMs <= sentAtMs; confirmedAtMs += 500) {
       const deadlineOf = (ttlMs: number): number => {
