@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest'
+import { newDelivery } from '../../../../src/engine/engine.js'
+import type { Operation } from '../../../../src/engine/operations.js'
 import { treatSemaphoresAsBusy } from '../../../faults/databases/busy-semaphore-races.js'
 import { POSTGRES, openFixture } from '../../../faults/databases/fixture.js'
 import { CALLS, FORGETFUL_OPS } from '../../../support/calls.js'
@@ -70,6 +72,39 @@ test('every statement that grants or extends a lease commits synchronously', asy
   await expectDurable('a first permit', () => permits.acquire())
   treatSemaphoresAsBusy()
   await expectDurable('a permit of a busy semaphore', () => permits.acquire())
+})
+
+test('a busy semaphore waits for the disk unless it only takes back short leases', async () => {
+  await using fixture = await openFixture(POSTGRES)
+  await fixture.query(RECORD_COMMITS)
+  const { engine } = fixture.engine(undefined, { commandTimeout: 30_000 })
+  const name = 'busy'
+  const acquire = (owner: string, leaseMs: number): Operation => ({
+    op: 'permits.acquire',
+    name,
+    owner,
+    total: 9,
+    leaseMs,
+  })
+  const release = (owner: string): Operation => ({
+    op: 'permits.release',
+    name,
+    owner,
+    keepMs: 0,
+    tombstoneMs: 0,
+  })
+  const commitsOf = async (...operations: readonly Operation[]): Promise<readonly unknown[]> => {
+    await fixture.query('DELETE FROM commits')
+    // The query runs alone, so that the operations form one group behind it.
+    const query: Operation = { op: 'permits.count', name }
+    await Promise.all([query, ...operations].map((operation) => engine.execute(operation, newDelivery())))
+    return (await fixture.query('SELECT setting FROM commits')).flat()
+  }
+  await commitsOf(acquire('a,b,c', 30_000), acquire('long', 600_000))
+  treatSemaphoresAsBusy()
+  expect(await commitsOf(release('a'))).toEqual(['off'])
+  expect(await commitsOf(release('b'), acquire('next', 30_000))).toEqual(['on'])
+  expect(await commitsOf(release('c'), release('long'))).toEqual(['on'])
 })
 
 test('a retried change commits synchronously again, because the standby may lack its first attempt', async () => {
