@@ -30,7 +30,10 @@ async function loseEveryRace(statementMs = 400): Promise<void> {
   const bump = `UPDATE holdfast_locks SET version = version + 1 ${fixture.where(name)}`
   let isRunning = true
   const running = rival.run(async () => {
-    for (; isRunning; await sleep(statementMs / 2)) await connection.query(bump)
+    while (isRunning) {
+      await connection.query(bump)
+      await sleep(statementMs / 2)
+    }
   })
   fixture.defer(() => {
     isRunning = false
