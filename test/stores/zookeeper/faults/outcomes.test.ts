@@ -138,6 +138,27 @@ test('a renewal that is answered after a hand-off does not bring the earlier hol
   expect(await Promise.all([handOff, renewal])).toEqual([{ outcome: 'granted' }, { results: ['gone'] }])
 })
 
+test('a renewal that `updateLeaseTime` overtakes does not prolong the lease beyond its node', async () => {
+  const { holdfast, cable } = await fixture().proxied()
+  const name = 'overtaken-renewal'
+  const semaphore = holdfast.permitSemaphore(name, { permits: 2 })
+  const gone = await semaphore.acquire()
+  const kept = await semaphore.acquire()
+  const [goneId = '', keptId = ''] = [...gone.ids, ...kept.ids]
+  await (await fixture().holdfast()).permitSemaphore(name).release(goneId)
+  // The missing permit makes the next renewal of both take three round trips.
+  const permitNode = /overtaken-renewal\/leases\//
+  const reply = cable.holdReply(permitNode)
+  await reply.reached
+  const sentCount = cable.count(permitNode)
+  const update = semaphore.updateLeaseTime(keptId, 10_000)
+  await eventually(() => cable.count(permitNode) > sentCount, 'the update is sent')
+  reply.release()
+  await update
+  await eventually(() => gone.signal.aborted, 'the renewal is answered')
+  expect(kept.remaining).toBeLessThan(10_000)
+})
+
 test('a multi-lock that is refused one member and cannot release the other reports `unknown`', async () => {
   const { holdfast, cable } = await fixture().proxied({ zookeeper: { maxEphemeralBytes: 500 } })
   // Only the deletion names the node with its sequence number.
