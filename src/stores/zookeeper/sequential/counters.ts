@@ -15,11 +15,10 @@ import type { CounterKind, StoredCounter } from '../znodes/counters.js'
 /** The delay added before an expired counter is deleted, to allow for clock skew between hosts. */
 const CLOCK_SKEW_MS = 5_000
 /**
- * A latch's records share one node of at most 1 MB, so their lifetime limits its rate. Beyond this many, new records
- * therefore last only as long as retries need them. A late copy of a write fails its version check anyway.
+ * How long a counter keeps a request's record. Only retries need it here, because a late copy of a write fails its version
+ * check. A longer time would lower a counter's rate: its records share 1 MB, and keep an opened latch's node in the session.
  */
-const CROWDED_RECORD_COUNT = 100
-const CROWDED_REQUEST_TTL_MS = 60_000
+export const RECORD_TTL_MS = 60_000
 
 /** A read-modify-write operation on a counter. */
 export interface CounterUpdate<R> {
@@ -212,16 +211,6 @@ export function applyToLatch<O extends LatchOperation>(
     nowMs: number,
   ) => Transition<ReplyOf<O>>
   const step = (state: KeyState, nowMs: number): Transition<ReplyOf<O>> =>
-    applyOperation(
-      state,
-      isCrowded(state) ? { ...operation, requestMs: CROWDED_REQUEST_TTL_MS } : operation,
-      nowMs,
-    )
+    applyOperation(state, { ...operation, requestMs: RECORD_TTL_MS }, nowMs)
   return counters.apply({ name: operation.name, kind: 'latch', step }, delivery)
-}
-
-function isCrowded({ requests }: KeyState): boolean {
-  let count = 0
-  for (const _ of requests ?? []) if (++count === CROWDED_RECORD_COUNT) return true
-  return false
 }
