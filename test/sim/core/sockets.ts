@@ -110,12 +110,16 @@ export function connectSocket(this: Socket, process: SimProcess, ...args: unknow
       this.emit('ready')
     }),
   }
+  const dial = () => {
+    connection = process.simulation.network.connect(process, port, receiver)
+    queueMicrotask(() => this.emit('connectionAttempt', HOST, port, 4))
+  }
   const onResolved = AsyncResource.bind((error: Error | null) => {
     if (error !== null) this.destroy(error)
-    else if (!this.destroyed) connection = process.simulation.network.connect(process, port, receiver)
+    else if (!this.destroyed) dial()
   })
   if (host.endsWith('.test')) lookup(host, { all: true }, onResolved)
-  else connection = process.simulation.network.connect(process, port, receiver)
+  else dial()
   return this
 }
 
