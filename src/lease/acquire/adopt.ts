@@ -8,7 +8,7 @@ import { publishGranted, publishTimeout } from '../commands/call-events.js'
 import { maybeApplied } from '../commands/failures.js'
 import { RetriedRequest, type Send } from '../commands/request.js'
 import { checkCallMayStart, runCall } from '../commands/run-call.js'
-import { TOMBSTONE_MS } from '../hold/compensation.js'
+import { RETRY_MARGIN_MS, TOMBSTONE_MS } from '../hold/compensation.js'
 import { sendTransfer, unsupportedStoreReason } from '../hold/detach.js'
 import { wallOffset } from '../hold/deadline.js'
 import type { HeldLease, Lease } from '../hold/lease.js'
@@ -144,7 +144,7 @@ function returnToTicket(runtime: LockRuntime, { owner }: LockCall, ticket: Ticke
     `The adoption by owner ${owner} did not complete; undoing it in the background`,
     () =>
       new RetriedRequest(runtime, send, true)
-        .sendUntil(clock.now() + leaseMs + TOMBSTONE_MS, false)
+        .sendUntil(clock.now() + leaseMs + RETRY_MARGIN_MS, false)
         .finally(() => pendingUndos.delete(undo)),
   )
 }

@@ -29,7 +29,7 @@ it('a release is retried until the lease must have expired, and no longer', asyn
   trackPromise(lease.release())
   await clock.advance(3 * MINUTE_MS)
   expect(runtime.stats().compensating).toBe(1)
-  await clock.advance(2 * MINUTE_MS)
+  await clock.advance(MINUTE_MS)
   expect(runtime.stats().compensating).toBe(0)
 })
 
