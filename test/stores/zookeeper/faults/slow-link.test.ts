@@ -1,4 +1,5 @@
 /** An operation takes several round trips on ZooKeeper. Together, they may last longer than `commandTimeout`. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import { connect } from '../../../../src/index.js'
@@ -50,6 +51,21 @@ test('no call gives up an operation whose requests are being answered', { timeou
   for (const call of calls) prepared.push(await prepareCall(call))
   const problems = await Promise.all(prepared.map((run) => run()))
   expect(problems.flat()).toEqual([])
+})
+
+test('a reply that takes longer than `commandTimeout` gives no operation more time', async () => {
+  // A presence record would be written during the delay, and so be answered in time.
+  const { holdfast, cable } = await fixture().proxied({ commandTimeout: COMMAND_TIMEOUT_MS, identity: false })
+  const { owner } = await holdfast.lock('backlog').acquire({ leaseTime: 600_000 })
+  const reply = cable.holdReply(/backlog\/_c_/)
+  const delivery = newDelivery()
+  const renewal = { op: 'lock.renew', holds: [{ name: 'backlog', owner }], ttlMs: 10_000 } as const
+  const result = Promise.allSettled([engineOf(holdfast).execute(renewal, delivery)])
+  await reply.reached
+  await sleep(COMMAND_TIMEOUT_MS + 100)
+  reply.release()
+  await result
+  expect(delivery.advancedAtMs?.()).toBe(-Infinity)
 })
 
 test('a renewal needs two transactions, however many of its locks are gone', async () => {
