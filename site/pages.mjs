@@ -71,6 +71,9 @@ function writePage(path) {
   const folder = posix.dirname(page)
   const linked = []
   const text = markdownOf(path).replace(CODE_OR_LINK, (match, _indent, target) => {
+    // The manual can only name a page that the package lacks. The site has it, so the name becomes a link.
+    const named = PROJECT_PAGES.find((other) => match === `\`${other.path}\``)
+    if (named !== undefined) return `[${match}](./${posix.relative(folder, pageOf(named.path))})`
     if (target === undefined) return match
     const file = posix.join(folder, target).replace(/\/$/, '')
     if (!existsSync(join(root, file))) throw new Error(`${path}: broken link to ${file}`)
