@@ -68,8 +68,8 @@ export default defineConfig({
             fuzzy: (term) => (term.length > 6 ? 0.2 : false),
             boostDocument: (id, term, { titles }) => {
               if (term.startsWith('holdfast_') && id.includes('/errors.html')) return 10
-              // The top of a page comes before its sections, and the manual before the API reference.
-              return (titles.length === 0 ? 3 : 1) * (id.includes('/api/') ? 0.4 : 1)
+              // The top of a page comes before its sections, and the manual before the API reference and the design pages.
+              return (titles.length === 0 ? 3 : 1) * (/\/(api|design)\//.test(id) ? 0.4 : 1)
             },
           },
         },
