@@ -1,12 +1,14 @@
-/** The methods of a socket that {@link disconnect} uses. */
-interface ErrorSource {
+/** The parts of a socket that {@link disconnect} uses. */
+interface ClientSocket {
+  readonly connecting?: boolean
+  destroy?(): unknown
   on?(event: 'error', listener: () => void): unknown
   listeners?(event: 'error'): readonly unknown[]
 }
 
 /** The parts of an ioredis client, or of a cluster client, that {@link disconnect} uses. */
 export interface Disconnectable {
-  readonly stream?: ErrorSource | undefined
+  readonly stream?: ClientSocket | undefined
   nodes?(): readonly Disconnectable[]
   disconnect(reconnect?: boolean): void
 }
@@ -19,7 +21,10 @@ const ignore = (): void => undefined
  */
 export function disconnect(client: Disconnectable | undefined, reconnect = false): void {
   if (client === undefined) return
-  for (const { stream } of client.nodes?.() ?? [client])
+  const streams = (client.nodes?.() ?? [client]).map(({ stream }) => stream)
+  for (const stream of streams)
     if (stream?.listeners?.('error').includes(ignore) === false) stream.on?.('error', ignore)
   client.disconnect(reconnect)
+  // ioredis would give a socket that is still connecting 2 s to close, and keep the process alive meanwhile.
+  if (!reconnect) for (const stream of streams) if (stream?.connecting === true) stream.destroy?.()
 }
