@@ -1,0 +1,62 @@
+/** Raises the TTL of one lease at its holder's request. The watchdog sends all other renewals. */
+import { newDelivery } from '../../engine/engine.js'
+import type { RenewReply } from '../../engine/operations.js'
+import { isRetryable, toUnavailableError } from '../commands/failures.js'
+import { retry } from '../commands/retry.js'
+import { typeOf } from '../targets/target.js'
+import { wallOffset } from './deadline.js'
+import type { HoldRuntime } from './hold-runtime.js'
+import type { Hold } from './hold.js'
+
+/** The parts of a lease that extending uses. */
+interface ExtendableLease {
+  readonly hold: Hold
+  readonly lock: string
+  assertLive(): void
+}
+
+/**
+ * Makes the lease last at least `minTtlMs`. Retries for `commandTimeout`, but not beyond the lease's deadline. Call it in
+ * the hold's queue of commands.
+ * @throws the errors of `Lease.extend`
+ */
+export async function raiseTtl(
+  runtime: HoldRuntime,
+  lease: ExtendableLease,
+  minTtlMs: number,
+): Promise<void> {
+  const { commands, clock, watchdog } = runtime
+  const { hold } = lease
+  const ttlMs = hold.deadline.ttlToRequest(minTtlMs)
+  const expiresAtMs = hold.deadline.atMs
+  const { target, owner } = hold
+  const operation = hold.withdrawBinding(typeOf(target).renew([{ name: target.name, owner }], ttlMs))
+  const attempt = async (deadlineMs: number): Promise<void> => {
+    const delivery = newDelivery()
+    const wallOffsetMs = wallOffset(clock)
+    const onLate = (reply: RenewReply): void => {
+      watchdog.handleLateReply([hold], reply, { delivery, wallOffsetMs, ttlMs })
+    }
+    const options = {
+      deadlineMs: Math.min(deadlineMs, expiresAtMs),
+      stepLimitMs: expiresAtMs,
+      keepAlive: true,
+      onLate,
+    }
+    const { results, grantedTtlMs } = await commands.send(operation, delivery, options)
+    if (results[0] !== 'renewed') hold.markOwnerMissing()
+    else hold.acknowledge({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, grantedTtlMs })
+    lease.assertLive()
+  }
+  const shouldRetry = (error: unknown, retryAtMs: number): boolean => {
+    lease.assertLive()
+    return isRetryable(error) && retryAtMs < expiresAtMs
+  }
+  try {
+    const deadlineMs = clock.now() + commands.timeoutMs
+    await retry(commands, { attempt, deadlineMs, shouldRetry, keepAlive: true })
+  } catch (error) {
+    lease.assertLive()
+    throw toUnavailableError(error, lease.lock, typeOf(target).noun)
+  }
+}
