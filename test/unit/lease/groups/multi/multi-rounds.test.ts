@@ -3,6 +3,7 @@ import { expect, it } from 'vitest'
 import { EngineError, newDelivery } from '../../../../../src/engine/engine.js'
 import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
 import type { AcquireOptions } from '../../../../../src/options/options.js'
+import { pause } from '../../../../../src/util/clock.js'
 import { lockInOtherProcess, runtimeFixture, trackPromise } from '../../../../support/intercepting-engine.js'
 import { interceptOnce, requestsOf } from '../../../../support/interceptors.js'
 
@@ -112,4 +113,20 @@ it('a multi-lock releases its first member when the server refuses the second', 
   await expect(new MultiLockImpl(runtime, [lock('x'), lock('y')]).acquire()).rejects.toThrow('no permission')
   await clock.advance(0)
   expect(await lock('x').isLocked()).toBe(false)
+})
+
+it("an abort ends a multi-lock call while it restarts its members' lease times, and frees the members", async () => {
+  const { clock, engine, lock, runtime } = runtimeFixture()
+  Object.assign(engine, { maxNames: 1 })
+  interceptOnce(engine, 'lock.renew', (_operation, run) => pause(clock, 2_000, true).then(run))
+  const controller = new AbortController()
+  const multi = new MultiLockImpl(runtime, [lock('x'), lock('y')])
+  const acquiring = trackPromise(multi.acquire({ leaseTime: 60_000, signal: controller.signal }))
+  await clock.advance(100)
+  expect(acquiring.settled).toBe(false)
+  controller.abort(new Error('cancelled'))
+  await clock.advance(0)
+  expect(acquiring.error).toBe(controller.signal.reason)
+  await clock.advance(2_000)
+  expect([await lock('x').isLocked(), await lock('y').isLocked()]).toEqual([false, false])
 })
