@@ -33,9 +33,9 @@ export async function raiseTtl(
   const operation = hold.withdrawBinding(typeOf(target).renew([{ name: target.name, owner }], ttlMs))
   const attempt = async (deadlineMs: number): Promise<void> => {
     const delivery = newDelivery()
-    const wallOffsetMs = wallOffset(clock)
+    const renewal = { issuedAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs }
     const onLate = (reply: RenewReply): void => {
-      watchdog.handleLateReply([hold], reply, { delivery, wallOffsetMs, ttlMs })
+      watchdog.handleLateReply([hold], reply, { ...renewal, delivery })
     }
     const options = {
       deadlineMs: Math.min(deadlineMs, expiresAtMs),
@@ -45,7 +45,7 @@ export async function raiseTtl(
     }
     const { results, grantedTtlMs } = await commands.send(operation, delivery, options)
     if (results[0] !== 'renewed') hold.markOwnerMissing()
-    else hold.acknowledge({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, grantedTtlMs })
+    else hold.acknowledge({ ...renewal, sentAtMs: delivery.firstSentAtMs, grantedTtlMs })
     lease.assertLive()
   }
   const shouldRetry = (error: unknown, retryAtMs: number): boolean => {
