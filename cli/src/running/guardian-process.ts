@@ -18,6 +18,8 @@ export function preforkGuardian(): void {
   preforkedGuardian = forkGuardian(false)
   preforkedGuardian.unref()
   preforkedGuardian.channel?.unref()
+  // One that hangs at start-up would not notice the exit, and would keep the caller's pipes open.
+  process.once('exit', () => preforkedGuardian?.kill('SIGKILL'))
 }
 
 /**
