@@ -310,3 +310,26 @@ describe('latch scripts under adverse conditions', () => {
     }
   })
 })
+
+test("the cost of starting a round does not grow with the square of the latch's name", async () => {
+  // A pause of the server can only lengthen a run, so the shortest run counts.
+  const leastCostOf = async (name: string): Promise<number> => {
+    const costs: number[] = []
+    for (let i = 0; i < 10; i++) {
+      await connection.command('CONFIG', 'RESETSTAT')
+      const request = `holdfast_request:{${name}}:r${i}`
+      await evaluate(connection, scripts.latchSet, {
+        ...commonArgs,
+        request,
+        count: 1,
+        ttlMs: 0,
+        overwrites: 1,
+      })
+      expect(String(await connection.command('HGET', ROUND, 'id'))).toBe(`r${i}`)
+      const info = String(await connection.command('INFO', 'commandstats'))
+      costs.push(Number(/^cmdstat_eval(?:sha)?:calls=\d+,usec=(\d+)/m.exec(info)?.[1]))
+    }
+    return Math.min(...costs)
+  }
+  expect((await leastCostOf('q'.repeat(1_000))) / (await leastCostOf('q'))).toBeLessThan(10)
+})
