@@ -12,7 +12,7 @@ import {
 import type { HeldQuorumLease } from '../lease/groups/quorum/quorum-lease.js'
 import { createQuorumError, type QuorumLockConfig, type QuorumMember } from '../lease/groups/quorum/quorum.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
+import { checkDuration, rejectUnknownObjectKeys } from '../options/option-checks.js'
 import { checkNesting, type AcquireOptions, type NestingOptions } from '../options/options.js'
 import { GroupLock } from './group-lock.js'
 import { fetchHolder, type Holder } from './holder.js'
@@ -48,7 +48,7 @@ export function createQuorumLock(
   members: readonly QuorumMember[],
   options: RedLockOptions,
 ): QuorumLockConfig {
-  rejectUnknownKeys(options, OPTION_KEYS, 'red lock options')
+  rejectUnknownObjectKeys(options, OPTION_KEYS, 'red lock options')
   const { memberTimeout } = options
   const clientIds = members.map(({ runtime }) => runtime.clientId)
   // A nested call must re-enter the lock on all members or on none. So if any member uses the stricter

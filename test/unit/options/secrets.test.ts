@@ -73,7 +73,7 @@ test.for<[string, Call]>([
   ['SqlGuard', (options) => new SqlGuard({ dialect: 'postgres', ...(options as object) })],
 ])('no error about an option of %s quotes the password of an address', async ([, call]) => {
   // The error for an unknown option lists all the others, so a new option is tested too.
-  const keys = /known are (.*)/.exec(await errorOf(call, { unknown: 1 }))?.[1]?.split(', ') ?? []
+  const keys = /known are ([^.]*)/.exec(await errorOf(call, { unknown: 1 }))?.[1]?.split(', ') ?? []
   expect(keys).not.toEqual([])
   for (const address of ADDRESSES)
     for (const options of [address, ...keys.map((key) => ({ [key]: address }))])
