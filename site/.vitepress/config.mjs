@@ -9,6 +9,9 @@ function toSidebarItem({ text, path, items }) {
   return items === undefined ? { text, link: `/${pageOf(path)}` } : { text, items: items.map(toSidebarItem) }
 }
 
+/** Only the guide starts open. VitePress also opens the group of the current page. */
+const toSidebarGroup = (group, index) => ({ ...toSidebarItem(group), collapsed: index > 0 })
+
 /** Only the manual and the API reference are searched, so that reports and source files do not crowd them out. */
 const isSearched = (page) =>
   /^(index\.md|docs\/(?!design\/(?!architecture|benchmarks|protocol)).+|api\/.+)$/.test(page)
@@ -49,7 +52,7 @@ export default defineConfig({
       { text: 'Examples', link: '/examples/', activeMatch: '^/examples/' },
       { text: 'API', link: '/api/holdfast/', activeMatch: '^/api/' },
     ],
-    sidebar: [...readContents(), { text: 'The project', items: PROJECT_PAGES }].map(toSidebarItem),
+    sidebar: [...readContents(), { text: 'The project', items: PROJECT_PAGES }].map(toSidebarGroup),
     outline: [2, 3],
     search: {
       provider: 'local',

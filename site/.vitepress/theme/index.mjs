@@ -3,7 +3,7 @@ import DefaultTheme from 'vitepress/theme'
 import { MermaidDiagram } from './diagram.mjs'
 import './style.css'
 
-/** The sidebar is several screens long, and VitePress does not scroll it to the current page. */
+/** The sidebar can be longer than the screen, and VitePress does not scroll it to the current page. */
 function revealCurrentPage() {
   const sidebar = document.querySelector('.VPSidebar')
   const link = sidebar?.querySelector('.is-active')
