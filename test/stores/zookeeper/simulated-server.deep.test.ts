@@ -37,8 +37,8 @@ test('a real ZooKeeper gives the same replies and events as the simulated one', 
       for (const name of await replay(steps, real.port)) seen.add(name)
       for (const { kind } of steps) seen.add(kind)
     }
-  // A check occurs only inside a transaction.
-  const requests = Object.keys(OP).filter((name) => name !== 'check')
+  // Holdfast sends these two only inside a transaction.
+  const requests = Object.keys(OP).filter((name) => name !== 'check' && name !== 'create')
   expect([...seen]).toEqual(expect.arrayContaining([...requests, 'event', 'expired', 'removed']))
 })
 
