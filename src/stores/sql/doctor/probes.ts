@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto'
 import { withTimeout } from '../../../util/timeouts.js'
 import type { SqlDriver } from '../connections/driver.js'
 import {
-  LISTEN_ERRORS,
+  NoNotificationsError,
   ListenConnection,
   PROBE_TIMEOUT_MS,
   type SendProbe,
@@ -69,11 +69,9 @@ export async function probeNotifications({
     await withTimeout(timeoutMs, connection.subscribe(channel), true)
     return true
   } catch (error) {
-    if (LISTEN_ERRORS.isRefusal(error)) return false
+    if (error instanceof NoNotificationsError) return false
     throw error
   } finally {
-    // Unsubscribe before closing. Otherwise a pooler would pass the subscription on to other clients.
-    await withTimeout(timeoutMs, connection.unsubscribe(channel), true).catch(ignore)
     connection.close()
   }
 }

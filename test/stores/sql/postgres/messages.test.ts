@@ -9,7 +9,9 @@ import { untilQueueSleeps } from '../../../contract/events.js'
 import { treatSemaphoresAsBusy } from '../../../faults/databases/busy-semaphore-races.js'
 import { recordEvents } from '../../../faults/databases/events.js'
 import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
+import type { HeldStatement } from '../../../support/databases/tcp-proxy.js'
 import { eventually } from '../../../support/eventually.js'
+import { startProxy } from '../../../support/proxy.js'
 
 let fixture: DatabaseFixture
 beforeAll(async () => {
@@ -106,6 +108,52 @@ test('S30: most updates of a busy lock remain heap-only (HOT) updates while an o
   )
   const [[updates, hotUpdates] = []] = await fixture.query(counts)
   expect(Number(hotUpdates)).toBeGreaterThan(Number(updates) / 2)
+})
+
+/** Calls `interrupt` just before a waiter's test notification is sent, and `repair` once that test has failed. */
+async function expectNotificationsAfterFailedTest(
+  subscriber: object,
+  interrupt: () => void,
+  repair: () => unknown,
+): Promise<void> {
+  const { cable, url } = await fixture.cable()
+  const { engine } = fixture.engine(url, { subscriber })
+  const name = crypto.randomUUID()
+  const lease = await fixture.holdfast().lock(name).acquire()
+  const probe = cable.holdRequest(/pg_notify/)
+  const notifications: WakeNotification[] = []
+  const subscription = engine.subscribe({ family: 'lock', name }, (kind) => notifications.push(kind))
+  await probe.reached
+  interrupt()
+  probe.release()
+  expect(await subscription.live).toBe(false)
+  await repair()
+  await eventually(() => notifications.includes('resync'), 'the subscription is live')
+  await lease.release()
+  await eventually(() => notifications.includes('one'), 'the release notification has arrived')
+  subscription.close()
+}
+
+test('a waiter gets its notifications if the test notification arrives late', async () => {
+  const link = await startProxy({ port: fixture.server.port, opaque: true })
+  fixture.defer(() => link.close())
+  const { pool } = fixture.openPool(fixture.server.url.replace(`:${fixture.server.port}/`, `:${link.port}/`))
+  await expectNotificationsAfterFailedTest(
+    pool,
+    () => link.holdReplies(),
+    () => link.pass(),
+  )
+})
+
+test('a waiter gets its notifications when a connection that died during its test is replaced', async () => {
+  const { cable, url } = await fixture.cable()
+  const { pool } = fixture.openPool(url, { maxLifetimeSeconds: 3 })
+  let replacement: HeldStatement | undefined
+  const interrupt = () => {
+    cable.mute()
+    replacement = cable.holdRequest(/LISTEN/)
+  }
+  await expectNotificationsAfterFailedTest(pool, interrupt, () => replacement?.release())
 })
 
 test('S7: notifications wake a waiter again after a server restart', async () => {
