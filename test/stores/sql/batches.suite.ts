@@ -344,6 +344,21 @@ export function batchesOn(brand: DatabaseProfile): void {
       await burst
     })
 
+    test("a renewal is sent before the application's next step, even if another call waits for that turn", async () => {
+      const { engine } = await openMetered()
+      await executeAll(engine, [acquire('stepping')])
+      const delivery = newDelivery()
+      const sendsAtNextStep = new Promise((resolve) => setImmediate(() => resolve(delivery.sends)))
+      await Promise.all([
+        executeAll(engine, [acquire('beside it')]),
+        engine.execute(
+          { op: 'lock.renew', holds: [{ name: 'stepping', owner: 'me' }], ttlMs: HOUR_MS },
+          delivery,
+        ),
+      ])
+      expect(await sendsAtNextStep).toBe(1)
+    })
+
     test('a renewal that waits for a locked row does not block read-only operations', async () => {
       const { engine } = fixture.engine(undefined, LONG_TIMEOUTS)
       await executeAll(engine, [acquire('confirmed')])
