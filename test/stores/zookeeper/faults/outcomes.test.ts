@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { abandon, newDelivery } from '../../../../src/engine/engine.js'
 import type { Operation } from '../../../../src/engine/operations.js'
 import { tickNameOf } from '../../../../src/engine/operations/tick.js'
-import type { Holdfast } from '../../../../src/index.js'
+import { ManualClock, NotHeldError, type Holdfast, type PermitSemaphore } from '../../../../src/index.js'
 import { engineOf } from '../../../contract/latency-environment.js'
 import { startForSuite } from '../../../contract/servers.js'
 import { answersSuite } from '../../../faults/answers.js'
@@ -151,13 +151,43 @@ test('a renewal that `updateLeaseTime` overtakes does not prolong the lease beyo
   const reply = cable.holdReply(permitNode)
   await reply.reached
   const sentCount = cable.count(permitNode)
+  const updatedAtMs = performance.now()
   const update = semaphore.updateLeaseTime(keptId, 10_000)
   await eventually(() => cable.count(permitNode) > sentCount, 'the update is sent')
   reply.release()
-  await update
+  expect(await update).toBe(true)
   await eventually(() => gone.signal.aborted, 'the renewal is answered')
   expect(kept.remaining).toBeLessThan(10_000)
+  expect(kept.remaining + performance.now()).toBeGreaterThan(updatedAtMs + 9_000)
 })
+
+test.for<[string, (semaphore: PermitSemaphore, id: string) => Promise<unknown>, unknown]>([
+  ['updateLeaseTime', (semaphore, id) => semaphore.updateLeaseTime(id, 600_000), false],
+  ['remainingTime', (semaphore, id) => semaphore.remainingTime(id), 0],
+  ['tryRelease', (semaphore, id) => semaphore.tryRelease([id]), 0],
+  [
+    'release',
+    (semaphore, id) => semaphore.release(id).catch((error: unknown) => error),
+    expect.any(NotHeldError),
+  ],
+])(
+  '`%s` reports that a permit is gone if its lease ends before the first reply',
+  async ([method, call, result]) => {
+    const clock = new ManualClock(Date.now())
+    const { holdfast, cable } = await fixture().proxied({ clock, identity: false })
+    const name = `ending-${method}`
+    const semaphore = holdfast.permitSemaphore(name, { permits: 1 })
+    const lease = await semaphore.acquire({ leaseTime: 500 })
+    const reply = cable.holdReply(new RegExp(`${name}/leases`))
+    const calling = call(semaphore, lease.owner)
+    await reply.reached
+    await clock.advance(501)
+    await fixture().untilNodes(`${name}/leases`, 0)
+    reply.release()
+    expect(await calling).toEqual(result)
+    expect(lease.held).toBe(false)
+  },
+)
 
 test('a multi-lock that is refused one member and cannot release the other reports `unknown`', async () => {
   const { holdfast, cable } = await fixture().proxied({ zookeeper: { maxEphemeralBytes: 500 } })
