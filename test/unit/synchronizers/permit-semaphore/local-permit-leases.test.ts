@@ -181,7 +181,7 @@ it.each([
   const updating = trackPromise(seats.updateLeaseTime(id, 6_000))
   await clock.advance(3_500)
   expect(updating.error).toMatchObject({ outcome: 'unknown' })
-  engine.interceptor = (operation, run) => (operation.op === 'semaphore.release' ? noConnection() : run())
+  engine.interceptor = (operation, run) => (operation.op.startsWith('permits.') ? run() : noConnection())
   await lease.extend(60_000)
   expect(await deliverDuplicate(engine, 'permits.update')).toEqual({ outcome: 'updated' })
   if (!isAnswering) engine.interceptor = noConnection
