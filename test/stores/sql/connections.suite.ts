@@ -1,4 +1,5 @@
 /** Tests how Holdfast's own connections handle faults, on a real server and with every client library. */
+import { Socket } from 'node:net'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { type Clock, ManualClock, systemClock } from '../../../src/util/clock.js'
 import type { SqlDriver, SqlValue } from '../../../src/stores/sql/connections/driver.js'
@@ -52,8 +53,18 @@ const TIMEOUT_MS = 9_000
 /** Longer than a server takes to start on a busy computer. */
 const LONG_TIMEOUT_MS = 30_000
 
-/** Counts the sockets that keep the process alive. */
-const activeSockets = () => process.getActiveResourcesInfo().filter((type) => type === 'TCPSocketWrap').length
+/**
+ * Returns a function that counts the TCP sockets that keep the process alive, except those that already do. An earlier
+ * test's socket may still be closing, and the totals of `process.getActiveResourcesInfo()` cannot tell it apart.
+ */
+function watchActiveSockets(): () => number {
+  const list = () =>
+    (process as unknown as { _getActiveHandles(): unknown[] })
+      ._getActiveHandles()
+      .filter((handle) => handle instanceof Socket && 'port' in handle.address())
+  const earlier = new Set(list())
+  return () => list().filter((socket) => !earlier.has(socket)).length
+}
 
 /** Declares the connection tests. Returns a getter for their server, which later tests in the file may use. */
 export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
@@ -159,11 +170,11 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
 
     it('do not keep the process alive while idle, even if never used', async () => {
       const client = await clients[name]?.(server.url)
-      const before = activeSockets()
+      const activeSockets = watchActiveSockets()
       const connection = await client?.driver.connect()
-      expect(activeSockets()).toBeLessThanOrEqual(before)
+      expect(activeSockets()).toBe(0)
       await connection?.run('SELECT 1', [])
-      expect(activeSockets()).toBeLessThanOrEqual(before)
+      expect(activeSockets()).toBe(0)
       await connection?.end()
       await client?.end()
     })
@@ -377,17 +388,14 @@ export function connectionsOn(database: DatabaseProfile): () => DatabaseServer {
       // The handshake timeout must outlast the test, so that only close() can end the attempt.
       const connecting = await open(name, server.url, { timeoutMs: 10 * LONG_TIMEOUT_MS })
       await query(running, 'SELECT 1')
-      const before = activeSockets()
+      const activeSockets = watchActiveSockets()
       server.pause()
       try {
         const calls = Promise.allSettled([query(running, 'SELECT 1'), query(connecting, 'SELECT 1')])
-        await eventually(
-          () => activeSockets() >= before + 2,
-          'the statement and the connection attempt are in flight',
-        )
+        await eventually(() => activeSockets() >= 2, 'the statement and the connection attempt are in flight')
         running.reopen()
         await Promise.all([running.close(), connecting.close(), calls])
-        await eventually(() => activeSockets() <= before, 'no socket keeps the process alive')
+        await eventually(() => activeSockets() === 0, 'no socket keeps the process alive')
       } finally {
         server.resume()
       }
