@@ -1,11 +1,7 @@
 import { smokeTest } from './runtimes.suite.js'
 
-smokeTest('deno', [
-  'run',
-  '--cached-only',
-  '--allow-read',
-  '--allow-write=.',
-  '--allow-env',
-  '--allow-sys',
-  '--allow-net=127.0.0.1',
-])
+const args = ['run', '--cached-only', '--allow-read', '--allow-write=.', '--allow-env', '--allow-sys']
+
+smokeTest('deno', [...args, '--allow-net=127.0.0.1'])
+// Deno permits the addresses of a host name only if it has looked them up itself.
+smokeTest('deno', [...args, '--allow-net=localhost'], { client: 'redis', host: 'localhost' })

@@ -13,14 +13,22 @@ const STEPS = ['exclusion', 'nesting', 'renewal', 'loss', 'singleFlight']
 const OFFLINE = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
 
 /** Declares the smoke test. `args` precede the program's name. */
-export function smokeTest(runtime: 'bun' | 'deno', args: readonly string[]): void {
-  test(`on ${runtime}, the package works without warnings, and the process exits by itself`, async () => {
+export function smokeTest(
+  runtime: 'bun' | 'deno',
+  args: readonly string[],
+  { client, host } = { client: 'ioredis', host: '127.0.0.1' },
+): void {
+  test(`on ${runtime} with ${client} and ${host}, the package works without warnings, and the process exits by itself`, async () => {
     const executable = await ensureRuntime(runtime)
     await using server = await startRedis()
     using packed = new PackedPackage()
-    const project = packed.project(runtime, { ioredis: 'ioredis' })
+    const project = packed.project(runtime, { [client]: client })
     project.write('smoke.mjs', readFileSync(new URL('runtime-smoke.mjs', import.meta.url), 'utf8'))
-    const addresses = ['memory:smoke', server.url, `sqlite:${join(project.folder, 'locks.db')}`]
+    const addresses = [
+      'memory:smoke',
+      server.url.replace('127.0.0.1', host),
+      `sqlite:${join(project.folder, 'locks.db')}`,
+    ]
     const { stdout, stderr } = await promisify(execFile)(executable, [...args, 'smoke.mjs', ...addresses], {
       cwd: project.folder,
       env: { ...OFFLINE, HOME: project.folder, NO_COLOR: '1' },
