@@ -80,4 +80,12 @@ describe('with lookups of 5 s', () => {
     expect(await list.next(2_000)).toMatchObject({ ip: A })
     expect(names.lookupCount).toBe(count)
   })
+
+  it('ServerList reports a mistyped host as such, although its next lookup times out', async () => {
+    const names = new NameServer()
+    names.delayMs = Infinity
+    names.failure = { code: 'ENOTFOUND', afterMs: 5_000 }
+    const list = listOf(names.host)
+    for (const timeoutMs of [6_000, 2_000]) await expect(list.next(timeoutMs)).rejects.toThrow('ENOTFOUND')
+  })
 })
