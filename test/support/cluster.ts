@@ -1,4 +1,5 @@
 /** Starts a Redis Cluster for tests, using only server commands. */
+import type { ClusterBus } from './cluster-bus.js'
 import { eventually, eventuallySlow } from './eventually.js'
 import {
   buildTopology,
@@ -24,14 +25,16 @@ export interface ClusterOptions extends TopologyOptions {
   readonly primaries?: number | undefined
   /** Replicas per primary. Defaults to 1. */
   readonly replicas?: number | undefined
+  /** Relays the messages between the nodes. */
+  readonly bus?: ClusterBus | undefined
 }
 
 /** Starts a cluster and resolves once every node reports it healthy. */
 export function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
-  const { primaries = 3, replicas = 1, ...others } = options
+  const { primaries = 3, replicas = 1, bus, ...others } = options
   return buildTopology(others, async (group) => {
     const count = primaries * (1 + replicas)
-    const nodes = await Promise.all(Array.from({ length: count }, () => startNode(group)))
+    const nodes = await Promise.all(Array.from({ length: count }, () => startNode(group, bus)))
     await join(nodes, group, primaries)
     // Raised only after joining, because a long node timeout also slows down node discovery.
     if (options.noFailover === true)
@@ -41,11 +44,13 @@ export function startCluster(options: ClusterOptions = {}): Promise<TestCluster>
   })
 }
 
-async function startNode(group: ServerGroup): Promise<RedisServer> {
+async function startNode(group: ServerGroup, bus: ClusterBus | undefined): Promise<RedisServer> {
+  // The default bus port (port + 10,000) is not necessarily free.
+  const busPort = await freePort()
   const args = [
     ...['--cluster-enabled', 'yes', '--cluster-node-timeout', String(NODE_TIMEOUT_MS)],
-    // The default bus port (port + 10,000) is not necessarily free.
-    ...['--cluster-port', String(await freePort())],
+    ...['--cluster-port', String(busPort)],
+    ...(bus === undefined ? [] : ['--cluster-announce-bus-port', String(await bus.relayTo(busPort))]),
     // A node learns its address from its peers, and a single-node cluster has none.
     ...['--cluster-announce-ip', '127.0.0.1'],
     ...['--cluster-replica-validity-factor', '0', '--repl-diskless-sync-delay', '0'],
