@@ -4,24 +4,34 @@ import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { Check } from './checks/findings.js'
+import { isolateClusterPrimary } from './faults/cluster.js'
 import { REDIS_NETWORK_FAULTS, WORKER_FAULTS } from './faults/common.js'
 import { DATA_LOSS_FAULTS } from './faults/data-loss.js'
 import type { Fault } from './faults/fault.js'
+import { isolateSentinelPrimary } from './faults/sentinel.js'
 import { TempFolder } from './runner/temp-folder.js'
 import type { TopologyName } from './topologies/topology.js'
 import type { WorkloadProfile } from './worker/protocol.js'
 import type { LockKind } from './workloads/lock-specs.js'
 
+/** A text replacement in one file under `src`. `from` must occur exactly once. */
+interface Edit {
+  readonly file: string
+  readonly from: string
+  readonly to: string
+}
+
 export interface Mutant {
   readonly name: string
   readonly description: string
-  readonly kind: LockKind
+  /** Defaults to all kinds. */
+  readonly kind?: LockKind
   /** Defaults to `single`. */
   readonly topology?: TopologyName
   /** The watchdog's TTL. Defaults to that of the topology. */
   readonly watchdogMs?: number
-  /** A text replacement in one file under `src`. `from` must occur exactly once. */
-  readonly edit: { readonly file: string; readonly from: string; readonly to: string }
+  /** Without an edit, the library is intact, but the workers of `--acks renewals` leave out that option. */
+  readonly edit?: Edit
   /** The fault that triggers the bug, if it needs one. It is injected repeatedly. */
   readonly fault?: Fault
   readonly profile: WorkloadProfile
@@ -36,6 +46,19 @@ const MIXED_HOLDS = { longHoldRate: 0.15, singleAttemptRate: 0.2, fixedLeaseRate
 const SHORT_HOLDS = { longHoldRate: 0, singleAttemptRate: 0, fixedLeaseRate: 0.4, pauseMs: 20 }
 const LONG_HOLDS = { longHoldRate: 0.5, singleAttemptRate: 0, fixedLeaseRate: 0.4, pauseMs: 60 }
 const RENEWED_HOLDS = { longHoldRate: 1, singleAttemptRate: 0, fixedLeaseRate: 0, pauseMs: 60 }
+
+function withoutRenewals(topology: TopologyName, fault: Fault): Mutant {
+  return {
+    name: `${topology}-without-renewals`,
+    description: 'grants wait for all replicas, but renewals for none',
+    topology,
+    // The new primary must grant within the lease that the old one renewed last, even on a busy machine.
+    watchdogMs: 4_000,
+    fault,
+    profile: RENEWED_HOLDS,
+    detectedBy: ['overlap', 'server'],
+  }
+}
 
 export const MUTANTS: readonly Mutant[] = [
   {
@@ -173,7 +196,7 @@ export const MUTANTS: readonly Mutant[] = [
     profile: SHORT_HOLDS,
     detectedBy: ['starvation'],
   },
-  // No script takes part in what the last two break, so they patch TypeScript.
+  // No script takes part in what the next two break, so they patch TypeScript.
   {
     name: 'no-wait',
     description: 'grants wait for no replica',
@@ -199,6 +222,8 @@ export const MUTANTS: readonly Mutant[] = [
     profile: RENEWED_HOLDS,
     detectedBy: ['takeover'],
   },
+  withoutRenewals('sentinel', isolateSentinelPrimary),
+  withoutRenewals('cluster', isolateClusterPrimary),
 ]
 
 /** A copy of `src` with the mutant's change. */
@@ -207,7 +232,7 @@ export class MutatedSource implements Disposable {
   readonly source: string
   readonly #folder = new TempFolder('holdfast-mutant-')
 
-  constructor({ edit }: Mutant) {
+  constructor(edit: Edit) {
     cpSync(join(ROOT, 'src'), join(this.#folder.path, 'src'), { recursive: true })
     writeFileSync(join(this.#folder.path, 'package.json'), '{ "type": "module" }')
     symlinkSync(join(ROOT, 'node_modules'), join(this.#folder.path, 'node_modules'))
@@ -220,7 +245,7 @@ export class MutatedSource implements Disposable {
     this.#folder[Symbol.dispose]()
   }
 
-  #applyEdit({ file, from, to }: Mutant['edit']): void {
+  #applyEdit({ file, from, to }: Edit): void {
     const path = join(this.#folder.path, 'src', file)
     const text = readFileSync(path, 'utf8')
     if (text.split(from).length !== 2)

@@ -32,14 +32,13 @@ export const CAUSES = {
   alone: {
     description: 'writes to a primary that had lost its replicas',
     why: 'unless `acks` is a number, only connected replicas count',
-    remedy: '`acks` as a number for grants, and `min-replicas-to-write` on the servers for renewals',
+    remedy: '`acks` as a number for grants, and `replication.renewals` for renewals',
     losesGrants: true,
   },
   split: {
     description: 'writes to an old primary that still runs after a failover, planned or not',
     why: 'it accepts writes until it learns of the failover',
-    remedy:
-      '`acks` as a number for grants, and `min-replicas-to-write` as the number of replicas for renewals',
+    remedy: '`acks` as the number of replicas for grants, and `replication.renewals` for renewals',
     losesGrants: true,
   },
   other: {
@@ -56,9 +55,14 @@ export const CAUSES = {
   },
   renewals: {
     description: 'renewals and releases that the new primary missed',
-    why: 'they wait for no replica',
-    remedy:
-      '`min-replicas-to-write` as the number of replicas, except for the last writes before the failover',
+    why: 'by default, they wait for no replica',
+    remedy: '`replication.renewals`, with `acks` as the number of replicas',
+    losesGrants: false,
+  },
+  unconfirmed: {
+    description: 'releases and latch changes that the new primary missed',
+    why: 'they wait for no replica, even with `replication.renewals`',
+    remedy: 'no setting; a latch can open early, but no lock or permit gets two holders',
     losesGrants: false,
   },
   releases: {

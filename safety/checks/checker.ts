@@ -130,7 +130,7 @@ export function checkCoverage(history: History): Finding[] {
           },
         ]
       : []
-  const { hasUnleasedPermits = true } = history.config
+  const { hasUnleasedPermits = true, hasCalmPeriods = true } = history.config
   return [
     ...history.config.locks.flatMap(({ name }) =>
       checkCount(history.holdsOf(name).length, 'the lock was held', name),
@@ -143,7 +143,7 @@ export function checkCoverage(history: History): Finding[] {
     ...(hasUnleasedPermits ? checkCount(totalLength(history.uses), 'a shared semaphore was used') : []),
     ...checkCount(totalLength(history.counted), 'a shared latch was counted down'),
     ...countWriterWaits(history)
-      .filter(({ judged }) => judged === 0)
+      .filter(({ judged }) => hasCalmPeriods && judged === 0)
       .map(({ lock, total }): Finding => ({
         check: 'coverage',
         lock,

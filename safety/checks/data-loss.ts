@@ -35,3 +35,8 @@ export function lossesOf(history: History, key: string, span: Span): DataLoss[] 
     }))
   return [...flushesAndEvictions, ...rollbacks].sort((a, b) => a.from - b.from)
 }
+
+/** Like {@link lossesOf}, but without the failovers in which every replica had confirmed every grant. */
+export function lossesOfGrants(history: History, key: string, span: Span): DataLoss[] {
+  return lossesOf(history, key, span).filter(({ why }) => why !== 'unconfirmed')
+}

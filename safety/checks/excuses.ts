@@ -29,9 +29,10 @@ const excusesByHold = new WeakMap<Hold, readonly Excuse[]>()
 
 /** Returns all time spans in which this hold may be missing on the server because of an injected fault. */
 export function excusesOf(history: History, hold: Hold): readonly Excuse[] {
+  const rollbacks = history.config.confirmsRenewals === true ? [] : history.rollbacksOf(hold.lock)
   const excuses = excusesByHold.get(hold) ?? [
     ...removalsOf(history, hold).flatMap((removal) => excusesAfterRemoval(history, hold, removal)),
-    ...history.rollbacksOf(hold.lock).flatMap((rollback) => excusesAfterRollback(history, hold, rollback)),
+    ...rollbacks.flatMap((rollback) => excusesAfterRollback(history, hold, rollback)),
   ]
   excusesByHold.set(hold, excuses)
   return excuses

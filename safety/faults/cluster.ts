@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import type { Migration } from '../../test/support/migration.js'
 import { restoreFullSyncSpeed, slowDownFullSync } from './full-sync.js'
+import { ISOLATED_PRIMARY_FAULT_NAME, isolateAndReplace } from './isolated-primary.js'
 import { now } from '../history/journal.js'
 import { pauseClients } from './client-pause.js'
 import { restartWithData } from './clean-restart.js'
@@ -80,6 +81,27 @@ const stopPrimary = topologyFault(
     await servers.waitForNewPrimary(slot, stoppedPrimary)
     context.record({ is: 'rolled-back', from: resumedAt, why: 'split', slots })
     await servers.waitForReplica(slot)
+  },
+)
+
+export const isolateClusterPrimary = topologyFault(
+  'cluster',
+  ISOLATED_PRIMARY_FAULT_NAME,
+  async (topology, context) => {
+    const { servers } = topology
+    const slot = randomLockSlot(context)
+    await servers.waitForReplica(slot)
+    const oldPrimary = await servers.primaryOf(slot)
+    const [replica] = await servers.replicasOf(slot)
+    if (replica === undefined) throw new Error(`slot ${String(slot)} has no replica`)
+    await isolateAndReplace(context, oldPrimary, {
+      slots: await topology.slotsOf(oldPrimary),
+      demote: async () => {
+        await replica.send('CLUSTER', 'FAILOVER', 'TAKEOVER')
+        topology.tookOverAt.set(await servers.waitForNewPrimary(slot, oldPrimary), now())
+        await servers.waitForReplica(slot)
+      },
+    })
   },
 )
 

@@ -4,6 +4,7 @@ import { eventually } from '../../test/support/eventually.js'
 import { PRIMARY_NAME } from '../../test/support/sentinel.js'
 import type { RedisServer } from '../../test/support/server.js'
 import { restoreFullSyncSpeed, slowDownFullSync } from './full-sync.js'
+import { ISOLATED_PRIMARY_FAULT_NAME, isolateAndReplace } from './isolated-primary.js'
 import { now } from '../history/journal.js'
 import { pauseClients } from './client-pause.js'
 import { restartWithData } from './clean-restart.js'
@@ -15,7 +16,7 @@ import {
   killIsolatedPrimary,
   type FaultContext,
 } from './fault.js'
-import type { SentinelTopology } from '../topologies/sentinel.js'
+import { MIN_REPLICAS, type SentinelTopology } from '../topologies/sentinel.js'
 
 const STABILISE_TIMEOUT_MS = 60_000
 
@@ -170,6 +171,25 @@ const stopPrimary = topologyFault(
       stoppedPrimary.resume()
     }
     await waitUntilStable(topology)
+  },
+)
+
+/** Meanwhile, the primary has Redis's default `min-replicas-to-write 0`. Otherwise it would refuse the renewals. */
+export const isolateSentinelPrimary = topologyFault(
+  'sentinel',
+  ISOLATED_PRIMARY_FAULT_NAME,
+  async (topology, context) => {
+    const { servers } = topology
+    const oldPrimary = await servers.primary()
+    await oldPrimary.send('CONFIG', 'SET', 'min-replicas-to-write', 0)
+    await isolateAndReplace(context, oldPrimary, {
+      promote: () => servers.replacePrimary(oldPrimary),
+      demote: async () => {
+        await followPrimary(topology, oldPrimary)
+        await waitUntilStable(topology)
+      },
+    })
+    await oldPrimary.send('CONFIG', 'SET', 'min-replicas-to-write', MIN_REPLICAS)
   },
 )
 

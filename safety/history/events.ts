@@ -298,6 +298,8 @@ export type JournalLine = Entry extends infer E ? (E extends Entry ? Omit<E, 'pr
 export interface RunConfig {
   /** How many replicas must acknowledge a grant. Undefined if the topology has no Redis replicas. */
   readonly acks?: Acks | undefined
+  /** Whether all replicas confirm each grant and renewal, so that a failover loses none. @defaultValue false */
+  readonly confirmsRenewals?: boolean | undefined
   /** How many replicas each healthy primary has. */
   readonly replicas?: number | undefined
   /**
@@ -305,6 +307,8 @@ export interface RunConfig {
    * replies to WAIT commands, so some of those replies are then missing from the history.
    */
   readonly redirects?: boolean | undefined
+  /** Whether the run has calm periods, in which the starvation check must judge writers. @defaultValue true */
+  readonly hasCalmPeriods?: boolean | undefined
   /** Whether the store supports semaphores without leases. @defaultValue true */
   readonly hasUnleasedPermits?: boolean | undefined
   /** Whether the server stores a re-entry count for each owner. @defaultValue true */

@@ -519,7 +519,8 @@ export class History {
     slots,
     takeoverAt,
   }: Extract<Entry, { readonly is: 'rolled-back' }>): void {
-    const rollback = { from, to, why, slots, takeoverAt: takeoverAt ?? (why === 'split' ? from : to) }
+    const cause = this.config.confirmsRenewals === true ? 'unconfirmed' : why
+    const rollback = { from, to, why: cause, slots, takeoverAt: takeoverAt ?? (why === 'split' ? from : to) }
     const onlyUndoesReleases = 'onlyUndoesReleases' in CAUSES[rollback.why]
     ;(onlyUndoesReleases ? this.undoneReleases : this.rollbacks).push(rollback)
   }

@@ -6,6 +6,7 @@ import { CHECKS, type Check, type Finding } from '../checks/findings.js'
 import type { Entry } from '../history/events.js'
 import { totals } from './totals.js'
 import { overlapsOf } from '../checks/overlaps.js'
+import { measureRegrants } from '../checks/liveness.js'
 import { countWriterWaits } from '../checks/starvation.js'
 import { formatMs, formatOverlapCounts } from './report-page.js'
 import type { History } from '../history/history.js'
@@ -69,6 +70,8 @@ export function printTotals(history: History): void {
       ` (${String(writes.overwritten)} updates overwritten, which fencing tokens prevent),` +
       ` ${String(writes.refused)} refused by a fence`,
   )
+  const idleMs = Math.max(0, ...measureRegrants(history).map(({ unexplainedMs }) => unexplainedMs))
+  console.log(`  after a fault, a lock stayed idle for at most ${formatMs(idleMs)} without a known cause`)
   for (const { lock, total, judged } of countWriterWaits(history))
     console.log(
       `  starvation on '${lock}': judged ${String(judged)} of ${String(total)} waits of writers or large requests`,

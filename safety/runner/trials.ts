@@ -19,8 +19,8 @@ import type { DeploymentResult } from '../report/report-page.js'
 import { printChecks, printCauses, printTotals } from '../report/console.js'
 import type { Fault } from '../faults/fault.js'
 import { speaksRedis, type TopologyName } from '../topologies/topology.js'
-import { TOPOLOGY_PLANS } from '../topologies/plans.js'
-import { isShared, lockSpecsFor } from '../workloads/lock-specs.js'
+import { planOf, TOPOLOGY_PLANS } from '../topologies/plans.js'
+import { isShared, LOCK_KINDS, lockSpecsFor } from '../workloads/lock-specs.js'
 import { Coordinator, type CoordinatorOptions } from './coordinator.js'
 
 const LIBRARY_ENTRY_URL = new URL('../../src/index.ts', import.meta.url).href
@@ -69,7 +69,7 @@ export async function runDeployment(
   await using coordinator = await Coordinator.open(coordinatorOptions)
   const serverVersion = await coordinator.version()
   const startedAt = now()
-  for (const step of stepsOf(coordinator, topology, options)) await step()
+  for (const step of stepsOf(coordinator, deployment, options)) await step()
   // Reading a long history blocks the proxies for many seconds, which is an outage that no fault explains. Such a
   // run needs no extension. The short form has a short history, however slow the machine is.
   if (options.seconds === undefined || now() - startedAt < LONG_RUN_MS) await runUntilCovered(coordinator)
@@ -109,7 +109,8 @@ function coordinatorOptionsOf({ topology, acks }: Deployment, options: RunOption
     clients: clientsOf(topology, options),
     profile: { ...DEFAULT_PROFILE, pauseMs: tuning.pauseMs },
     source: LIBRARY_ENTRY_URL,
-    startsCalm: specs.some(isShared),
+    // The short form leaves the starvation of writers to the topology's other deployment.
+    startsCalm: specs.some(isShared) && (acks !== 'renewals' || options.seconds !== undefined),
   }
 }
 
@@ -150,12 +151,13 @@ export function crashHandler(deployment: Deployment): (error: unknown) => Outcom
  * If the plan has no such list, a quick run of the `single` topology uses all faults. A quick run of any
  * other topology uses only the faults that are specific to it and need no recovery time.
  */
-function faultsOf(topology: TopologyName, { short, faults: filters }: RunOptions): Fault[] {
+function faultsOf(deployment: Deployment, { short, faults: filters }: RunOptions): Fault[] {
+  const { topology } = deployment
   const {
     own,
     shared,
     short: shortFaults = topology === 'single' ? undefined : faultsWithoutRecovery(Object.values(own)),
-  } = TOPOLOGY_PLANS[topology]
+  } = planOf(deployment)
   const candidateFaults = (short ? shortFaults : undefined) ?? Object.values({ ...own, ...shared })
   const matchingFaults = candidateFaults.filter(
     ({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)),
@@ -184,18 +186,18 @@ function nameOf({ name }: Fault): string {
  */
 function* stepsOf(
   coordinator: Coordinator,
-  topology: TopologyName,
+  deployment: Deployment,
   options: RunOptions,
 ): Generator<() => Promise<void>> {
   const { seed, seconds } = options
   const random = new Random(`faults ${seed}`)
-  const logProgress = createProgressLogger(topology)
+  const logProgress = createProgressLogger(deployment.topology)
   const endAt = seconds === undefined ? 0 : now() + seconds * 1_000
-  const hasWriters = coordinator.config.locks.some(isShared)
+  const { hasCalmPeriods = true } = coordinator.config
   const calmPeriod = () => coordinator.runCalmPeriod()
-  const faults = faultsOf(topology, options)
-  const repeatsCalm = hasWriters && seconds !== undefined
-  if (hasWriters) yield calmPeriod
+  const faults = faultsOf(deployment, options)
+  const repeatsCalm = hasCalmPeriods && seconds !== undefined
+  if (hasCalmPeriods) yield calmPeriod
   let nextCalmAt = now() + CALM_EVERY_MS
   for (let pass = 1; pass === 1 || now() < endAt; pass++)
     for (const fault of random.shuffled(faults)) {
@@ -224,7 +226,8 @@ async function runUntilCovered(coordinator: Coordinator): Promise<void> {
     const startedAt = now()
     const history = coordinator.history()
     if (checkCoverage(history).length === 0) return
-    if (round === 1 && countWriterWaits(history).some(({ judged }) => judged === 0)) {
+    const mayAddCalm = round === 1 && history.config.hasCalmPeriods === true
+    if (mayAddCalm && countWriterWaits(history).some(({ judged }) => judged === 0)) {
       console.log('  no wait of a writer could be judged so far; adding a calm period')
       await coordinator.runCalmPeriod()
       endAt = now() + COVERAGE_TIMEOUT_MS
@@ -254,14 +257,16 @@ function createProgressLogger(topology: TopologyName): () => void {
 
 /** Runs a mutant until all of its checks have failed or the time is up. */
 export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Counts> {
-  using mutatedSource = new MutatedSource(mutant)
-  const { source } = mutatedSource
+  const { name, description, kind, topology = 'single', edit, fault, profile, detectedBy } = mutant
+  using mutatedSource = edit && new MutatedSource(edit)
+  const source = mutatedSource?.source ?? LIBRARY_ENTRY_URL
   await ensureBundle(source)
-  const { name, description, kind, topology = 'single', fault, profile, detectedBy } = mutant
-  const [deployment = { topology }] = deploymentsOf([topology], ['all'])
+  const omitsRenewals = edit === undefined
+  const [deployment = { topology }] = deploymentsOf([topology], [omitsRenewals ? 'renewals' : 'all'])
+  const objects = kind === undefined ? LOCK_KINDS : [kind]
   await using coordinator = await Coordinator.open({
-    ...coordinatorOptionsOf(deployment, { ...options, objects: [kind], tokens: undefined }),
-    ...{ profile, source, watchdogMs: mutant.watchdogMs, startsCalm: false },
+    ...coordinatorOptionsOf(deployment, { ...options, objects, tokens: undefined }),
+    ...{ profile, omitsRenewals, source, watchdogMs: mutant.watchdogMs, startsCalm: false },
   })
   const startedAt = now()
   let missingChecks = detectedBy

@@ -1,11 +1,11 @@
 /** The test plan for each topology: how to start it, and which faults, clients and locks to use. */
 import { NETWORK_FAULTS, COMMAND_FAULTS, REDIS_NETWORK_FAULTS, WORKER_FAULTS } from '../faults/common.js'
-import { CLUSTER_FAULTS } from '../faults/cluster.js'
+import { CLUSTER_FAULTS, isolateClusterPrimary } from '../faults/cluster.js'
 import { DATABASE_FAULTS, NOTIFICATION_FAULTS } from '../faults/databases.js'
 import { DATA_LOSS_FAULTS } from '../faults/data-loss.js'
 import { MASTERS_FAULTS } from '../faults/masters.js'
 import { REPLICAS_FAULTS } from '../faults/replicas.js'
-import { SENTINEL_FAULTS } from '../faults/sentinel.js'
+import { SENTINEL_FAULTS, isolateSentinelPrimary } from '../faults/sentinel.js'
 import { SINGLE_FAULTS } from '../faults/single.js'
 import { SQLITE_FAULTS, stopBetweenWrites } from '../faults/sqlite.js'
 import { STANDBY_FAULTS } from '../faults/standby.js'
@@ -17,6 +17,7 @@ import {
   type ClientName,
   type Replication,
 } from '../worker/protocol.js'
+import type { Deployment } from '../runner/deployments.js'
 import type { Fault } from '../faults/fault.js'
 import { REPLICA_COUNT, type DatabaseName, type TopologyName, type RecordEvent } from './topology.js'
 import { ClusterTopology } from './cluster.js'
@@ -124,6 +125,8 @@ export interface TopologyPlan {
    * default set.
    */
   readonly short?: readonly Fault[]
+  /** If the topology also runs with `replication.renewals`: its additional fault there, and the others of a quick run. */
+  readonly renewals?: { readonly isolatePrimary: Fault; readonly short: readonly Fault[] }
   /** The clients, which are assigned to workers in rotation. */
   readonly clients: readonly ClientName[]
   readonly tuning: Tuning
@@ -195,6 +198,7 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     open: (replication, record) => SentinelTopology.open(replication, record),
     replicas: REPLICA_COUNT,
     own: SENTINEL_FAULTS,
+    renewals: { isolatePrimary: isolateSentinelPrimary, short: [SENTINEL_FAULTS.killPrimary] },
     shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...SENTINEL_COMMAND_FAULTS },
     clients: CLIENTS_WITH_ADDRESS_MAP,
     tuning: REDIS_TUNING,
@@ -205,6 +209,10 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     open: (replication) => ClusterTopology.open(replication),
     replicas: 1,
     own: CLUSTER_FAULTS,
+    renewals: {
+      isolatePrimary: isolateClusterPrimary,
+      short: [CLUSTER_FAULTS.cutReplica, CLUSTER_FAULTS.halfMigrateSlots],
+    },
     shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...COMMAND_FAULTS },
     clients: CLIENTS_WITH_ADDRESS_MAP,
     tuning: REDIS_TUNING,
@@ -257,4 +265,33 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     excludedKinds: ['mutex', 'spin', 'red'],
     hasUnleasedPermits: false,
   },
+}
+
+/** A lease must outlast a failover. Otherwise it would end before a lost renewal could matter. */
+const RENEWALS_WATCHDOG_MS = 2_000
+
+/** Returns the topology's plan, with its changes for `replication.renewals`. */
+export function planOf({ topology, acks }: Deployment): TopologyPlan {
+  const plan = TOPOLOGY_PLANS[topology]
+  if (acks !== 'renewals' || plan.renewals === undefined) return plan
+  const { isolatePrimary, short } = plan.renewals
+  const own = Object.entries(plan.own).map(([key, fault]) => [key, includingRecovery(fault)] as const)
+  return {
+    ...plan,
+    own: { ...Object.fromEntries(own), isolatePrimary },
+    short: [isolatePrimary, ...short],
+    tuning: { ...plan.tuning, watchdogMs: RENEWALS_WATCHDOG_MS },
+  }
+}
+
+/** If every replica must confirm, nothing is granted until all have recovered. The fault lasts until then. */
+function includingRecovery(fault: Fault): Fault {
+  return {
+    name: fault.name,
+    on: fault.on,
+    inject: async (context, victim) => {
+      await fault.inject(context, victim)
+      await fault.settle?.(context)
+    },
+  }
 }

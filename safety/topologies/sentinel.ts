@@ -19,7 +19,7 @@ const ROLE_POLL_MS = 20
 /** A server that does not reply within this time has an unknown role. */
 const ROLE_TIMEOUT_MS = 150
 const SNAPSHOT_TIMEOUT_MS = 500
-const MIN_REPLICAS = 1
+export const MIN_REPLICAS = 1
 /** Makes a primary reject writes at most two seconds after it loses its replicas. */
 const MIN_REPLICAS_ARGS = ['--min-replicas-to-write', String(MIN_REPLICAS), '--min-replicas-max-lag', '2']
 

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CountDownLatch, Holdfast } from '../../src/index.js'
 import { UNLEASED_PREFIX, TOTAL_PERMITS } from './unleased-permits.js'
-import { lossesOf } from '../checks/data-loss.js'
+import { lossesOf, lossesOfGrants } from '../checks/data-loss.js'
 import type { Finding } from '../checks/findings.js'
 import type { SharedObjectEvent } from '../history/events.js'
 import { intersects, type Span } from '../history/intervals.js'
@@ -152,7 +152,7 @@ export function sharedSemaphoreExcesses(history: History): (Overlap & { readonly
     return permitChanges.flatMap(({ t, by }, i) => {
       heldPermits += by
       if (heldPermits <= TOTAL_PERMITS) return []
-      const losses = lossesOf(history, key, { from: firstUsedAt, to: t })
+      const losses = lossesOfGrants(history, key, { from: firstUsedAt, to: t })
       const tolerableExcessPermits = losses.reduce((sum, loss) => sum + permitsInUse(history, key, loss), 0)
       const cause = heldPermits <= TOTAL_PERMITS + tolerableExcessPermits ? losses.at(-1) : undefined
       return [{ key, from: t, to: permitChanges[i + 1]?.t ?? t, calls: [], cause, out: heldPermits }]

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Holdfast, Semaphore } from '../../src/index.js'
-import { lossesOf } from '../checks/data-loss.js'
+import { lossesOf, lossesOfGrants } from '../checks/data-loss.js'
 import type { Finding } from '../checks/findings.js'
 import type { SemaphoreEvent } from '../history/events.js'
 import { now } from '../history/journal.js'
@@ -101,7 +101,8 @@ export function unleasedPermitExcesses(history: History): Overlap[] {
     if (most <= TOTAL_PERMITS) return []
     // A data loss resets the semaphore while callers may still hold all its permits, so up to twice the limit
     // can then be in use. Data loss cannot explain a higher number.
-    const cause = most <= 2 * TOTAL_PERMITS ? lossesOf(history, key, { from, to: overAt }).at(-1) : undefined
+    const cause =
+      most <= 2 * TOTAL_PERMITS ? lossesOfGrants(history, key, { from, to: overAt }).at(-1) : undefined
     return [{ key, from: overAt, to: overAt + overMs, calls: [], cause }]
   })
 }

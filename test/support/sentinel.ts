@@ -97,13 +97,18 @@ export class SentinelGroup implements AsyncDisposable {
    */
   async failover(): Promise<RedisServer> {
     const before = await this.primary()
+    await this.replacePrimary(before)
+    await this.waitForDemotion(before)
+    return this.primary()
+  }
+
+  /** Triggers a failover, and resolves once the Sentinels name another primary than `before`. */
+  async replacePrimary(before: RedisServer): Promise<void> {
     const switched = async (): Promise<boolean> => {
       await this.sentinels[0]?.send('SENTINEL', 'FAILOVER', PRIMARY_NAME).catch(() => undefined)
       return (await this.primary()) !== before
     }
     await eventually(switched, 'the Sentinels name a new primary', FAILOVER_TIMEOUT_MS)
-    await this.waitForDemotion(before)
-    return this.primary()
   }
 
   /** Resolves once a former primary replicates the new one. */

@@ -7,12 +7,16 @@ import { MUTANTS } from '../../../safety/mutants.js'
 /** These fail only on the synthetic histories of checker.deep.test.ts and starvation.test.ts. */
 const WITHOUT_MUTANT = ['revival', 'lateness', 'waiting', 'final', 'exit', 'remains', 'coverage']
 
+const EDITED_MUTANTS = MUTANTS.flatMap(({ edit, ...mutant }) =>
+  edit === undefined ? [] : [{ ...mutant, edit }],
+)
+
 test('each check of the safety run has one mutant, or is listed as having none', () => {
-  const checks = [...WITHOUT_MUTANT, ...MUTANTS.flatMap(({ detectedBy }) => detectedBy)]
+  const checks = [...WITHOUT_MUTANT, ...EDITED_MUTANTS.flatMap(({ detectedBy }) => detectedBy)]
   expect(checks.sort()).toEqual(Object.keys(CHECKS).sort())
 })
 
-test.for(MUTANTS)('the patch of the mutant $name matches its source file exactly once', ({ edit }) => {
+test.for(EDITED_MUTANTS)('the patch of the mutant $name matches its source file exactly once', ({ edit }) => {
   const source = readFileSync(new URL(`../../../src/${edit.file}`, import.meta.url), 'utf8')
   expect(source.split(edit.from).length - 1).toBe(1)
 })

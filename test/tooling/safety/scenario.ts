@@ -25,12 +25,9 @@ type Invoked = Extract<CallEvent, { readonly is: 'invoke' }>
 export class Scenario {
   readonly entries: Entry[] = []
   readonly #specs: readonly LockSpec[]
-  readonly #config: Pick<RunConfig, 'acks' | 'replicas' | 'redirects' | 'releasesOnExit' | 'clockTokens'>
+  readonly #config: Partial<RunConfig>
 
-  constructor(
-    specs: readonly LockSpec[] = [{ kind: 'lock', name: LOCK }],
-    config: Pick<RunConfig, 'acks' | 'replicas' | 'redirects' | 'releasesOnExit' | 'clockTokens'> = {},
-  ) {
+  constructor(specs: readonly LockSpec[] = [{ kind: 'lock', name: LOCK }], config: Partial<RunConfig> = {}) {
     this.#specs = specs
     this.#config = config
   }
