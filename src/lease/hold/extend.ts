@@ -27,6 +27,7 @@ export async function raiseTtl(
 ): Promise<void> {
   const { commands, clock, watchdog } = runtime
   const { hold } = lease
+  if (hold.cancelLateUpdate !== undefined) await hold.cancelLateUpdate().finally(() => lease.assertLive())
   const ttlMs = hold.deadline.ttlToRequest(minTtlMs)
   const expiresAtMs = hold.deadline.atMs
   const { target, owner } = hold

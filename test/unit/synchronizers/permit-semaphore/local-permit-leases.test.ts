@@ -135,25 +135,30 @@ it('a lease whose permit is gone is not held after a failed releaseAll(), despit
   expect(lease.held).toBe(false)
 })
 
-it.each<[string, (held: Awaited<ReturnType<typeof holdPermits>>) => Promise<unknown>]>([
+const PROLONGATIONS: [string, (held: Awaited<ReturnType<typeof holdPermits>>) => Promise<unknown>][] = [
   ['updateLeaseTime', ({ seats, id }) => seats.updateLeaseTime(id, 120_000)],
   ['extend', ({ lease }) => lease.extend(120_000)],
-])('the reply to an earlier %s() does not prolong a permit that is being shortened', async (_, prolong) => {
-  const held = await holdPermits({ leaseTime: 60_000 })
-  const { clock, engine, seats, lease, id } = held
-  engine.interceptor = async (operation, run) => {
-    await pause(clock, 1, true)
-    const reply = await run()
-    if (operation.op === 'permits.update' && operation.leaseMs === 1_000) await pause(clock, 2_000, true)
-    return reply
-  }
-  const prolonging = trackPromise(prolong(held))
-  trackPromise(seats.updateLeaseTime(id, 1_000))
-  await clock.advance(900)
-  expect([prolonging.settled, lease.held]).toEqual([true, true])
-  await clock.advance(102)
-  expect(lease.held).toBe(false)
-})
+]
+
+it.each(PROLONGATIONS)(
+  'the reply to an earlier %s() does not prolong a permit that is being shortened',
+  async (_, prolong) => {
+    const held = await holdPermits({ leaseTime: 60_000 })
+    const { clock, engine, seats, lease, id } = held
+    engine.interceptor = async (operation, run) => {
+      await pause(clock, 1, true)
+      const reply = await run()
+      if (operation.op === 'permits.update' && operation.leaseMs === 1_000) await pause(clock, 2_000, true)
+      return reply
+    }
+    const prolonging = trackPromise(prolong(held))
+    trackPromise(seats.updateLeaseTime(id, 1_000))
+    await clock.advance(900)
+    expect([prolonging.settled, lease.held]).toEqual([true, true])
+    await clock.advance(102)
+    expect(lease.held).toBe(false)
+  },
+)
 
 it('a renewal that waited to be sent does not prolong a permit that was shortened meanwhile', async () => {
   const { clock, engine, seats, lease, id } = await holdPermits()
@@ -171,23 +176,27 @@ it('a renewal that waited to be sent does not prolong a permit that was shortene
   expect(lease.held).toBe(false)
 })
 
-it.each([
-  ['keeps its permit while the store answers', true],
-  ['ends with its permit in an outage', false],
-])('a lease that was extended before an unanswered updateLeaseTime() arrived %s', async (_, isAnswering) => {
-  const { clock, engine, seats, lease, id } = await holdPermits({ leaseTime: 60_000 })
-  // The cancellation of the update is delayed too.
-  engine.interceptor = neverReply
-  const updating = trackPromise(seats.updateLeaseTime(id, 6_000))
-  await clock.advance(3_500)
-  expect(updating.error).toMatchObject({ outcome: 'unknown' })
-  engine.interceptor = (operation, run) => (operation.op.startsWith('permits.') ? run() : noConnection())
-  await lease.extend(60_000)
-  expect(await deliverDuplicate(engine, 'permits.update')).toEqual({ outcome: 'updated' })
-  if (!isAnswering) engine.interceptor = noConnection
-  await clock.advance(6_000)
-  expect(lease.held).toBe(isAnswering)
-  engine.interceptor = (_operation, run) => run()
-  await clock.advance(50_000)
-  expect([lease.held, await seats.acquired()]).toEqual([isAnswering, Number(isAnswering)])
-})
+it.each(PROLONGATIONS)(
+  '%s() succeeds only once an unanswered update can no longer shorten the permit',
+  async (_, prolong) => {
+    const held = await holdPermits({ leaseTime: 60_000 })
+    const { clock, engine, seats, lease, id, intercept } = held
+    engine.interceptor = neverReply
+    const updating = trackPromise(seats.updateLeaseTime(id, 10_000))
+    await clock.advance(3_500)
+    intercept('semaphore.end', noConnection)
+    const prolonging = trackPromise(prolong(held))
+    await clock.advance(3_500)
+    expect([updating.error, prolonging.error]).toMatchObject([
+      { outcome: 'unknown' },
+      { code: 'HOLDFAST_UNAVAILABLE' },
+    ])
+    engine.interceptor = (_operation, run) => run()
+    await prolong(held)
+    await deliverDuplicate(engine, 'permits.update')
+    expect(Math.min(lease.remaining, await seats.remainingTime(id))).toBeGreaterThan(110_000)
+    // Later calls need no cancellation.
+    intercept('semaphore.end', noConnection)
+    await prolong(held)
+  },
+)
