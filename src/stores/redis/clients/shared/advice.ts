@@ -7,7 +7,8 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
     /ECONNREFUSED|Connection refused/,
     'nothing is listening there: check the host and port, and that the server is running',
   ],
-  [/ENOTFOUND|EAI_AGAIN/, 'check the host name'],
+  [/ENOTFOUND/, 'check the host name'],
+  [/EAI_AGAIN/, 'check the host name and the name servers'],
   [/ETIMEDOUT|(HOST|NET)UNREACH/, 'check the address and any firewalls'],
   [
     /no answer within|handshake timed out/,
