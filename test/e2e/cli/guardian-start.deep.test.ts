@@ -31,3 +31,9 @@ test('the time for which holdfast itself is stopped does not count against its g
   writeFileSync(resumed, '')
   expect(await running.ended).toMatchObject({ code: 0, out: 'begun\n' })
 }, 120_000)
+
+test('a command may run for longer than its guardian may take to start', async () => {
+  await using server = await startRedis()
+  const { ended } = startAfter('', server.url, `run long -- sh -c 'sleep 33; echo finished'`)
+  expect(await ended).toMatchObject({ code: 0, out: 'finished\n' })
+}, 120_000)

@@ -76,6 +76,15 @@ it.each(HOLDS)(
   },
 )
 
+it('a slow reply to extend() extends the lease from the time the request was sent', async () => {
+  const fixture = runtimeFixture()
+  scriptRenewals(fixture, { afterMs: 2_000 })
+  const lease = await fixture.lock().acquire({ leaseTime: 10_000 })
+  trackPromise(lease.extend(TIMEOUT_MS))
+  await fixture.clock.advance(2_000)
+  expect(lease.remaining).toBe(TIMEOUT_MS - ALLOWANCE_MS - 2_000)
+})
+
 it("a late reply to extend() extends the lease, although the call rejected with outcome 'unknown'", async () => {
   const fixture = runtimeFixture()
   scriptRenewals(fixture, { afterMs: SLOW_MS })
