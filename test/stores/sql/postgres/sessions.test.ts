@@ -162,3 +162,41 @@ test('connections use the login settings of a pg.Client', async ({ expect }) => 
   const settings = { connectionString: server.url, scramMaxIterations: 1 }
   await expect(sqlDriverOf(new pg.Client(settings))?.connect()).rejects.toThrow(/iteration/)
 })
+
+test('a LISTEN connection passes on no notification until its test has succeeded', async ({
+  expect,
+  onTestFinished,
+}) => {
+  const sender = new pg.Client(server.url)
+  await sender.connect()
+  onTestFinished(() => sender.end())
+  const notify = (channel: string, payload = '') =>
+    sender.query('SELECT pg_notify($1, $2)', [channel, payload])
+  // Behind a pooler, another client may have left the session listening.
+  const driver = driverOf(new pg.Pool({ connectionString: server.url }))
+  const connect: typeof driver.connect = async (...args) => {
+    const connection = await driver.connect(...args)
+    await connection.run('LISTEN left_over', [])
+    return connection
+  }
+  const received: string[] = []
+  const handlers = {
+    onMessage: (_: string, payload: string) => received.push(payload),
+    onDrop: () => undefined,
+  }
+  let sendProbe = (_channel: string) => notify('left_over', 'stray')
+  const connection = new ListenConnection({ ...driver, connect }, handlers, (channel) => sendProbe(channel))
+  onTestFinished(() => connection.close())
+  await connection.ready
+  sendProbe = notify
+  await eventually(
+    () =>
+      connection.ping().then(
+        () => true,
+        () => false,
+      ),
+    'a test succeeds',
+  )
+  await notify('left_over', 'trusted')
+  await expect.poll(() => received).toEqual(['trusted'])
+})
