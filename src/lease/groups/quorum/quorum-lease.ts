@@ -24,6 +24,8 @@ export interface QuorumLeaseConfig {
   readonly maxHoldMs: number
   /** The outer lease of the same lock, if this lease is nested. */
   readonly outer: HeldQuorumLease | undefined
+  /** Whether this lease has re-entered the lock, or one of its members. */
+  readonly isNested: boolean
 }
 
 /**
@@ -113,7 +115,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, Recoverab
    * that this command may have taken is released.
    */
   startRecovery(index: number, unanswered?: UnansweredAttempt): void {
-    const { lock, outer, renewedTtlMs } = this.#config
+    const { lock, outer, isNested, renewedTtlMs } = this.#config
     const member = lock.members[index]
     if (member === undefined) return
     if (!this.live) {
@@ -126,6 +128,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, Recoverab
       member,
       index,
       outer,
+      isNested,
       renewedTtlMs,
       lostVote: this.#leaseByMemberIndex.get(index),
       unanswered,

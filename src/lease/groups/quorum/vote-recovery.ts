@@ -35,6 +35,8 @@ export interface VoteRecoveryConfig {
   readonly index: number
   /** The outer lease of the same lock, if the lease is nested. */
   readonly outer: RecoverableQuorumLease | undefined
+  /** Whether the lease has re-entered a lock, whose holder has the same owner ID. */
+  readonly isNested: boolean
   /** The quorum lease's own renewed TTL, if it has one. */
   readonly renewedTtlMs: number | undefined
   /** The lease that was lost on this server. Undefined if the server never granted the lock. */
@@ -61,7 +63,8 @@ export class VoteRecovery {
   readonly #runtime: LockRuntime
   readonly #config: VoteRecoveryConfig
   /**
-   * The owner ID under which the lock is reacquired. It starts as the ID that was last used on this server.
+   * The owner ID under which the lock is reacquired. Unless the lease is nested, it starts as the ID that was last used
+   * on this server.
    */
   #owner: string
   /** An earlier acquire command that got no reply. It may have taken the lock, or may still be in flight. */
@@ -80,10 +83,11 @@ export class VoteRecovery {
   readonly #backoff = new RetryDelays()
 
   constructor(runtime: LockRuntime, config: VoteRecoveryConfig) {
-    const { lostVote, lease, unanswered } = config
+    const { lostVote, lease, unanswered, isNested } = config
     this.#runtime = runtime
     this.#config = config
-    this.#owner = unanswered?.owner ?? lostVote?.hold.owner ?? lease.owner
+    // Under a shared ID, the release of another lease would free this lease's vote, which would still count.
+    this.#owner = unanswered?.owner ?? (isNested ? runtime.newOwner() : (lostVote?.hold.owner ?? lease.owner))
     this.#setUnansweredAttempt(unanswered)
     this.#scheduleRetry(lostVote === undefined ? this.#backoff.next(this.#maxRetryDelayMs) : 0)
   }

@@ -131,3 +131,24 @@ test('a nested release leaves the outer lease its hold on a reacquired member', 
   expect(taken()).toEqual([true, true, true])
   expect(stores[1]?.read('x').value).toEqual(stores[0]?.read('x').value)
 })
+
+test("a nested lease counts no vote that its outer lease's late reacquisition releases", async () => {
+  const { clock, red, lease, lose, taken, intercept } = await heldRedLock()
+  const nested = await red.acquire({ within: lease })
+  let isFirst = true
+  intercept(1, async ({ op }, run) => {
+    const reply = await run()
+    if (op !== 'lock.acquire' || !isFirst) return reply
+    isFirst = false
+    await new Promise<void>((resolve) => clock.setTimer(resolve, 400))
+    return reply
+  })
+  lose(1)
+  await clock.advance(PERIOD_MS + 10)
+  await lease.release()
+  await clock.advance(PERIOD_MS - 20)
+  expect([nested.held, ...taken()]).toEqual([true, true, true, true])
+  await nested.release()
+  await clock.advance(0)
+  expect(taken()).toEqual(GONE)
+})
