@@ -79,7 +79,7 @@ because a caller that re-acquires its own lock keeps all others waiting. That is
 wait. Holdfast passes most grants between the callers of one process without a command. "Callers stuck" means that some
 were still waiting 1.5 s after a round.
 
-The peers' settings did best in a trial with and without pipelining, and with retry delays of 1, 5, 10 and 20 ms.`,
+Each peer has the best of these settings: pipelining on or off, and a retry delay of 1, 5, 10 or 20 ms.`,
   chart: 'log',
   workloads: [2, 4].map((processes) => ({
     title: `${processes} processes × ${CALLERS_PER_PROCESS} callers`,

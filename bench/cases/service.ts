@@ -116,6 +116,10 @@ async function measureService(bench: BenchContext, store: FleetStore): Promise<T
   const { burst, unique, duplicated } = await playTraffic(bench, services, settings)
   verify(!(await server.hasRefusedConnection()), 'the server should accept every connection')
   const roundTripMs = await measureRoundTrip(store, url)
+  // This checks the run and is no result, so it stays out of the published note.
+  console.log(
+    `\nAdded CPU time in each third of the turns without duplicates: ${describeTrend(unique).join('; ')}.`,
+  )
   return {
     ...joinTables([
       tabulateAdded(unique, { p50: 'p50', p99: 'p99', CPU: 'cpu' }),
@@ -125,7 +129,6 @@ async function measureService(bench: BenchContext, store: FleetStore): Promise<T
     note: [
       describeUnlocked(unique, duplicated),
       `Memory is the highest mean RSS of the processes after a turn of the warm-up at full speed, which was ${summariseTurns(unlockedTurnsOf(burst)).memoryMb.toFixed(0)} MB without a lock.`,
-      `Added CPU time in each third of the turns without duplicates: ${describeTrend(unique).join('; ')}.`,
       `A round trip took ${roundTripMs.toFixed(1)} ms. The processes ran on Node ${services.nodeVersion}.`,
     ].join(' '),
   }
