@@ -1,5 +1,6 @@
 import type { Case } from '../support/case.js'
 import { contention } from './contention.js'
+import { crowd } from './crowd.js'
 import { distant } from './distant.js'
 import { fleet } from './fleet.js'
 import { concurrent, sequential, variants } from './free-locks.js'
@@ -22,6 +23,7 @@ export const CASES: readonly Case[] = [
   variants,
   latency,
   permits,
+  crowd,
   contention,
   fleet,
   traffic,

@@ -9,7 +9,8 @@ const BLOCK_MS = 50
 const MEAN_MS_BETWEEN_BLOCKS = 150
 const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(4))
 
-let contender
+/** The instances of the contender in this process. Its callers use them in turn. */
+let instances = []
 let stopListening
 let holderCount = 0
 let openCount = 0
@@ -19,23 +20,30 @@ function now() {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
+/** Returns a random time that differs from `ms` by at most `fraction` of it. */
+function vary(ms, fraction) {
+  return ms * (1 + fraction * (2 * Math.random() - 1))
+}
+
 /** Runs `work` under the lock, as a callback if that is the contender's setting. */
-async function withLock(name, work) {
+async function withLock(contender, name, work) {
   if (contender.pair !== undefined) return await contender.pair(name, work)
   const release = await contender.acquire(name)
   await work()
   return await release()
 }
 
-export async function open({ contender: label, url, listens = false }) {
+export async function open({ contender: label, url, listens = false, instanceCount = 1 }) {
   // Before Node.js 24, the previous contender's storage would slow down the promises of this one.
   disableAsyncStorages()
-  contender = await openContender(label, url)
+  instances = []
+  while (instances.length < instanceCount) instances.push(await openContender(label, url))
+  const [contender] = instances
   // Warm up on a fresh lock name. The previously measured library may have left a Redis key of a different
   // type under the old name.
   const name = `bench:warm-up:${process.pid}:${++openCount}`
   // Trigger lazy initialisation before the measurement: scripts and JIT compilation.
-  for (let i = 0; i < 20; i++) await withLock(name, () => undefined)
+  for (let i = 0; i < 20; i++) await withLock(contender, name, () => undefined)
   stopListening = listens ? await contender.listen?.(`${name}:listen`) : undefined
 }
 
@@ -45,7 +53,7 @@ export async function endWarmUp() {
 }
 
 export async function close() {
-  await contender.close()
+  await Promise.all(instances.map((instance) => instance.close()))
 }
 
 /** Returns the number of commands that this process sends between two times. */
@@ -74,7 +82,7 @@ export async function blockEventLoop({ to }) {
  * acquisitions. Each caller pauses for `pauseMs` after a release, so that other callers can acquire the lock.
  * Start times are staggered across `holdMs`, so that different locks are not released at the same moment.
  */
-export async function run({ names, callers, beginAt, endAt, holdMs, pauseMs, drainMs }) {
+export async function run({ names, callers, beginAt, endAt, holdMs, holdJitter = 0, pauseMs, drainMs }) {
   const grants = { caller: [], requestedAt: [], acquiredAt: [], releasedAt: [] }
   const requestTimeByCaller = new Map()
 
@@ -83,18 +91,18 @@ export async function run({ names, callers, beginAt, endAt, holdMs, pauseMs, dra
     while (now() < endAt) {
       const requestedAt = now()
       requestTimeByCaller.set(index, requestedAt)
-      await withLock(name, async () => {
+      await withLock(instances[index % instances.length], name, async () => {
         const acquiredAt = now()
         holderCount += 1
         requestTimeByCaller.delete(index)
-        if (holdMs > 0) await sleep(holdMs)
+        if (holdMs > 0) await sleep(vary(holdMs, holdJitter))
         grants.caller.push(index)
         grants.requestedAt.push(requestedAt)
         grants.acquiredAt.push(acquiredAt)
         grants.releasedAt.push(now())
       })
       holderCount -= 1
-      if (pauseMs > 0) await sleep(pauseMs * (1 + PAUSE_JITTER_FRACTION * (2 * Math.random() - 1)))
+      if (pauseMs > 0) await sleep(vary(pauseMs, PAUSE_JITTER_FRACTION))
     }
   }
 

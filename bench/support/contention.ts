@@ -16,6 +16,8 @@ export interface RunInput {
   readonly beginAt: number
   readonly endAt: number
   readonly holdMs: number
+  /** The fraction by which a hold may be shorter or longer. Defaults to 0. */
+  readonly holdJitter?: number
   readonly pauseMs: number
   readonly drainMs: number
 }
