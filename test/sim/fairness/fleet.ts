@@ -1,4 +1,4 @@
-/** Simulated processes that want one lock on a real server. */
+/** Simulated processes that want one lock, or the only permit of a semaphore, on a real server. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { AcquireOptions, Holdfast, HoldfastOptions } from '../../../src/index.js'
 import type { SimProcess } from '../core/process.js'
@@ -13,7 +13,7 @@ const LATENCY_MS = 1.2
 
 export interface FleetSpec {
   readonly store: 'redis' | 'postgres'
-  readonly kind: 'lock' | 'mutex' | 'fencedLock' | 'write'
+  readonly kind: 'lock' | 'mutex' | 'fencedLock' | 'write' | 'permitSemaphore' | 'semaphore'
 }
 
 export interface Member extends Instance {
@@ -113,6 +113,14 @@ export class Fleet {
     return outcomes
   }
 
+  #acquire(holdfast: Holdfast, options: AcquireOptions): Promise<{ release(): Promise<unknown> }> {
+    const kind = this.#kind
+    if (kind === 'write') return holdfast.readWriteLock(NAME).write.acquire(options)
+    if (kind === 'permitSemaphore') return holdfast.permitSemaphore(NAME, { permits: 1 }).acquire(options)
+    if (kind === 'semaphore') return holdfast.semaphore(NAME, { permits: 1 }).acquire(options)
+    return holdfast[kind](NAME).acquire(options)
+  }
+
   async #call(
     name: string,
     holdfast: Holdfast,
@@ -121,8 +129,7 @@ export class Fleet {
   ): Promise<string> {
     const calledAtMs = this.simulation.nowMs
     try {
-      const lock = this.#kind === 'write' ? holdfast.readWriteLock(NAME).write : holdfast[this.#kind](NAME)
-      const lease = await lock.acquire(options)
+      const lease = await this.#acquire(holdfast, options)
       const { nowMs } = this.simulation
       this.grants.push({ name, waitedMs: nowMs - calledAtMs, freeMs: nowMs - this.#freeSinceMs })
       await (typeof hold === 'number' ? sleep(hold) : hold)

@@ -1,0 +1,96 @@
+/** When a waiter for permits rests, and for how long. test/sim/fairness/crowd.full.test.ts has whole fleets. */
+import { afterEach, expect, test, vi } from 'vitest'
+import { Crowd, type QueuedCaller } from '../../../../src/lease/waiting/permits/crowd.js'
+import { ManualClock } from '../../../../src/util/clock.js'
+
+const ROUND_TRIP_MS = 2
+
+afterEach(() => void vi.restoreAllMocks())
+
+function caller({
+  remainingMs = Infinity,
+  waitedMs = 0,
+  signal = undefined as AbortSignal | undefined,
+} = {}) {
+  return { remainingMs, waitedMs, options: { signal, waitTimeMs: waitedMs + remainingMs } }
+}
+
+/** Returns a waiter that has lost a race, and has learned the number of its rivals. Its rests are the longest. */
+async function amongRivals(rivals: number | undefined) {
+  vi.spyOn(Math, 'random').mockReturnValue(1)
+  const clock = new ManualClock()
+  const count = vi.fn(() => Promise.resolve(rivals))
+  const crowd = new Crowd(clock, count)
+  const lose = (...callers: QueuedCaller[]) =>
+    crowd.recordLostRace(clock.now() - ROUND_TRIP_MS, [caller(), ...callers])
+  const restMs = (...callers: QueuedCaller[]) => (lose(...callers)?.untilMs ?? clock.now()) - clock.now()
+  expect(lose()).toBeUndefined()
+  await clock.advance(10)
+  return { clock, count, crowd, lose, restMs }
+}
+
+test.each([
+  [undefined, 0],
+  [3, 0],
+  [4, 4],
+  [99, 99],
+  [5_000, 250],
+])('with %s rivals, a rest lasts at most %i ms', async (rivals, limitMs) => {
+  expect((await amongRivals(rivals)).restMs()).toBe(limitMs)
+})
+
+test('the length of a rest is random, so that the rivals do not ask together', async () => {
+  const { restMs } = await amongRivals(100)
+  vi.spyOn(Math, 'random').mockReturnValue(0.25)
+  expect(restMs()).toBe(25)
+})
+
+test('a rest ends 250 ms before the earliest waitTime in the queue', async () => {
+  const { lose, restMs } = await amongRivals(100)
+  expect(restMs(caller({ remainingMs: 280 }), caller({ remainingMs: 300 }))).toBe(30)
+  expect(lose(caller({ remainingMs: 250 }))).toBeUndefined()
+})
+
+test('a caller with a signal prevents rests for its first second', async () => {
+  const { restMs } = await amongRivals(100)
+  const { signal } = new AbortController()
+  expect(restMs(caller({ signal, waitedMs: 1_000 }))).toBe(100)
+  expect(restMs(caller({ signal, waitedMs: 999 }))).toBe(0)
+})
+
+test('rests shrink with each lost race, down to a quarter, until the next grant', async () => {
+  const { crowd, restMs } = await amongRivals(60)
+  expect([restMs(), restMs(), restMs(), restMs()]).toEqual([60, 40, 30, 30])
+  crowd.recordGrant()
+  expect(restMs()).toBe(120)
+})
+
+test.each([2, undefined])('counts once a second, and stops resting if the result is %s', async (rivals) => {
+  const { clock, count, lose, restMs } = await amongRivals(100)
+  count.mockResolvedValue(rivals)
+  await clock.advance(980)
+  lose()
+  expect(count).toHaveBeenCalledTimes(1)
+  await clock.advance(10)
+  lose()
+  await clock.advance(0)
+  expect(restMs()).toBe(0)
+})
+
+test.each([
+  [6, true],
+  [7, false],
+])(
+  'if releases are %i round trips apart, whether a poll ends the rest is %s',
+  async (roundTrips, isPolled) => {
+    const { clock, crowd, lose } = await amongRivals(100)
+    await clock.advance(500)
+    crowd.recordGrant()
+    // Two at once do not make the turns short.
+    await clock.advance(2 * roundTrips * ROUND_TRIP_MS)
+    crowd.recordRelease()
+    crowd.recordRelease()
+    lose()
+    expect(lose()?.endsWithPoll).toBe(isPolled)
+  },
+)
