@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ManualClock, type Holdfast, type HoldfastOptions, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
+import { engineOf } from '../../../contract/latency-environment.js'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
 import { openInstance as memberOfOne } from '../doctor/fixture.js'
 import { commandCount } from '../replication/fixture.js'
@@ -61,6 +62,21 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
       const waiting = other.lock(name).acquire(SLOW_POLLING)
       await untilSubscribed(name)
       expect(await handOver(lease, waiting)).toBeLessThan(POLL_INTERVAL_MS / 2)
+    }
+  })
+
+  it("counts the waiters of a semaphore on every node, but not a lock's", async () => {
+    const [holder, ...waiters] = [await start(client), await start(client), await start(client)]
+    const engine = engineOf(holder)
+    for (const name of ['a', 'b', 'c'].map((letter) => `${letter}-crowd`)) {
+      const take = (holdfast: Holdfast) =>
+        holdfast.permitSemaphore(name, { permits: 1 }).acquire(SLOW_POLLING)
+      const lease = await take(holder)
+      const served = waiters.map(async (waiter) => (await take(waiter)).release())
+      const count = async () => engine.subscriberCount?.({ family: 'semaphore', name })
+      await eventually(async () => (await count()) === 2, `two subscribers of ${name}`)
+      await Promise.all([lease.release(), ...served])
+      expect(await engine.subscriberCount?.({ family: 'lock', name })).toBeUndefined()
     }
   })
 
