@@ -56,15 +56,13 @@ export class Crowd {
   /** Records that an attempt found too few permits after a release. Returns the rest that the `callers` can afford, if any. */
   recordLostRace(sentAtMs: number, callers: Iterable<QueuedCaller>): Rest | undefined {
     this.#lostRaces += 1
+    const affordableMs = affordableRestMs(callers)
+    if (affordableMs <= 0) return undefined
     const nowMs = this.#clock.now()
     this.#countIfDue(nowMs)
     if (this.#rivals < MIN_RIVALS) return undefined
     const divisor = Math.min(this.#lostRaces, MAX_REST_DIVISOR)
-    let limitMs = Math.min((this.#rivals * REST_PER_RIVAL_MS) / divisor, MAX_REST_MS)
-    for (const { options, waitedMs, remainingMs } of callers) {
-      limitMs = Math.min(limitMs, remainingMs - FINAL_STRETCH_MS)
-      if (limitMs <= 0 || (options.signal !== undefined && waitedMs < SHORT_SIGNAL_MS)) return undefined
-    }
+    const limitMs = Math.min((this.#rivals * REST_PER_RIVAL_MS) / divisor, affordableMs)
     const turnMs = (nowMs - this.#sinceMs) / this.#releases
     const endsWithPoll = turnMs <= SHORT_TURN_ROUND_TRIPS * (nowMs - sentAtMs)
     return { untilMs: nowMs + Math.random() * limitMs, endsWithPoll }
@@ -77,4 +75,13 @@ export class Crowd {
       this.#rivals = rivals
     })
   }
+}
+
+function affordableRestMs(callers: Iterable<QueuedCaller>): number {
+  let limitMs = MAX_REST_MS
+  for (const { options, waitedMs, remainingMs } of callers) {
+    limitMs = Math.min(limitMs, remainingMs - FINAL_STRETCH_MS)
+    if (limitMs <= 0 || (options.signal !== undefined && waitedMs < SHORT_SIGNAL_MS)) return 0
+  }
+  return limitMs
 }

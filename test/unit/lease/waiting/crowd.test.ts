@@ -94,3 +94,10 @@ test.each([
     expect(lose()?.endsWithPoll).toBe(isPolled)
   },
 )
+
+test('a queue that cannot afford a rest does not count its rivals', async () => {
+  const { clock, count, lose } = await amongRivals(100)
+  await clock.advance(1_000)
+  lose(caller({ remainingMs: 200 }))
+  expect(count).toHaveBeenCalledTimes(1)
+})
