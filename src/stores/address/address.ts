@@ -76,7 +76,13 @@ export function describeAddress(address: string): AddressDescription {
  * @throws TypeError if the address is malformed. The message contains no secrets.
  */
 export function parseAddress(input: string, env: NodeJS.ProcessEnv = process.env): Address {
-  if (typeof input !== 'string') throw invalidAddress(`must be a string, but is ${describeValue(input)}`)
+  if (typeof input !== 'string') {
+    const advice =
+      (input as unknown) instanceof Object
+        ? '. To use your own client or pool, call createHoldfast(client)'
+        : ''
+    throw invalidAddress(`must be a string, but is ${describeValue(input)}${advice}`)
+  }
   const text = stripQuotes(input).replace(/^jdbc:/i, '')
   const scheme = /^([^:]*):/.exec(text)?.[1]?.toLowerCase() ?? ''
   if (scheme === 'memory') return parseMemoryAddress(trimEnd(text).slice('memory:'.length))
