@@ -75,6 +75,8 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
       const served = waiters.map(async (waiter) => (await take(waiter)).release())
       const count = async () => engine.subscriberCount?.({ family: 'semaphore', name })
       await eventually(async () => (await count()) === 2, `two subscribers of ${name}`)
+      // A client sends a command without a key to any node, so one right answer may be luck.
+      for (let i = 0; i < 10; i++) expect(await count()).toBe(2)
       await Promise.all([lease.release(), ...served])
       expect(await engine.subscriberCount?.({ family: 'lock', name })).toBeUndefined()
     }

@@ -1,5 +1,6 @@
 /** Waiting for semaphore permits in one process: the order of attempts and the number of commands. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { PATIENCE_MS } from '../../../../src/engine/model/reservation.js'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.js'
@@ -447,5 +448,96 @@ describe('releasing semaphore permits', () => {
     expect(fixture.count()).toBe(3)
     await expect(semaphore.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
     await expect(semaphore.available()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  })
+})
+
+describe('a semaphore waiter in a crowd', () => {
+  /** Rests take their longest: twice the number of rivals, divided by the races lost in a row, up to this time. */
+  const MAX_REST_MS = 250
+
+  /** A semaphore without free permits, on a store that reports `rivals` other subscribers. */
+  async function amongRivals({ rivals = 1_000, remote = true } = {}) {
+    vi.spyOn(Math, 'random').mockReturnValue(1)
+    const fixture = createFixture()
+    const { engine, clock } = fixture
+    // A waiter that is left behind would count as a sibling instance, and delay the attempts of the next test.
+    onTestFinished(async () => {
+      vi.restoreAllMocks()
+      await Promise.all([fixture.runtime.close(0), clock.advance(1_000)])
+    })
+    if (remote) Object.assign(engine.traits, { remote })
+    vi.spyOn(engine, 'subscriberCount').mockResolvedValue(rivals + 1)
+    const subscribe = vi.spyOn(engine, 'subscribe')
+    await elsewhere(fixture).trySet(0)
+    /** Announces a release whose permit a rival has taken. The first one only makes the queue count its rivals. */
+    const loseRaceAt = async (atMs: number): Promise<void> => {
+      await clock.advance(atMs - clock.now())
+      for (const [, notify] of subscribe.mock.calls) notify('one')
+      await clock.advance(0)
+    }
+    /** Frees a permit, and resolves to the time until `call` has it. */
+    const delayOf = async (call: { settled: boolean }): Promise<number> => {
+      const freedAtMs = clock.now()
+      await elsewhere(fixture).add(1)
+      await clock.advance(0)
+      while (!call.settled && clock.now() - freedAtMs <= MAX_REST_MS) await clock.advance(1)
+      return clock.now() - freedAtMs
+    }
+    const wait = (permits = 1) => trackPromise(fixture.semaphore().acquire(permits))
+    return { ...fixture, loseRaceAt, delayOf, wait }
+  }
+
+  it.each([
+    ['rests after a lost race on a server', true, MAX_REST_MS],
+    ['never rests on the memory store', false, 0],
+  ])('%s', async (_, remote, delayMs) => {
+    const { wait, loseRaceAt, delayOf } = await amongRivals({ remote })
+    const call = wait()
+    await loseRaceAt(10)
+    await loseRaceAt(20)
+    expect(await delayOf(call)).toBe(delayMs)
+  })
+
+  it('ends its rest when it is granted the reservation', async () => {
+    const { wait, loseRaceAt, delayOf } = await amongRivals()
+    const call = wait()
+    await loseRaceAt(10)
+    await loseRaceAt(PATIENCE_MS - 30)
+    expect(await delayOf(call)).toBe(30)
+  })
+
+  it('does not rest while a smaller request in its process fits', async () => {
+    const { wait, loseRaceAt, delayOf } = await amongRivals()
+    wait(2)
+    const small = wait(1)
+    await loseRaceAt(10)
+    expect(await delayOf(small)).toBe(0)
+  })
+
+  it('does not inherit the lost races of a caller that has been served', async () => {
+    const { wait, loseRaceAt, delayOf } = await amongRivals({ rivals: 100 })
+    const [first, second] = [wait(), wait()]
+    await loseRaceAt(10)
+    await loseRaceAt(20)
+    expect(await delayOf(first)).toBe(100)
+    await loseRaceAt(200)
+    expect(await delayOf(second)).toBe(200)
+  })
+
+  it.each([
+    ['polls after a rest if releases are a few round trips apart', 20, 1],
+    ['waits for the next release after a rest if releases are rare', 400, 0],
+  ])('%s', async (_, secondReleaseAtMs, polls) => {
+    const crowd = await amongRivals()
+    crowd.engine.interceptor = async (_operation, run) => {
+      await new Promise<void>((resolve) => crowd.clock.setTimer(resolve, 2))
+      return run()
+    }
+    crowd.wait()
+    await crowd.loseRaceAt(10)
+    await crowd.loseRaceAt(secondReleaseAtMs)
+    const before = acquires(crowd)
+    await crowd.clock.advance(2 * MAX_REST_MS)
+    expect(acquires(crowd) - before).toBe(polls)
   })
 })
