@@ -4,7 +4,7 @@ import type { Rest } from '../poll-timer.js'
 
 /** A fleet of up to four instances never rests. */
 const MIN_RIVALS = 4
-const COUNT_INTERVAL_MS = 1_000
+const SURVEY_INTERVAL_MS = 1_000
 /** Rests grow with the crowd, so that its size does not change how many attempts it sends in a second. */
 const REST_PER_RIVAL_MS = 2
 /** A rest is divided by the races lost in a row, up to this many. Otherwise new callers would keep passing the old ones. */
@@ -14,13 +14,10 @@ const MAX_REST_MS = 250
 const FINAL_STRETCH_MS = 250
 /** A signal may abort at any time. One that has lasted this long is taken for a patient caller's. */
 const SHORT_SIGNAL_MS = 1_000
-/**
- * A notification and the attempt that it causes leave the permit unused for a round trip. If releases are at most this
- * many round trips apart, that costs enough to justify attempts at random times.
- */
+/** A notification leaves the permit unused for a round trip. In turns up to this long, that justifies a poll without one. */
 const SHORT_TURN_ROUND_TRIPS = 6
 
-export type QueuedCaller = Pick<Call, 'options' | 'waitedMs' | 'remainingMs'>
+export type QueuedCaller = Pick<Call, 'options' | 'startedMs' | 'deadlineMs'>
 
 /**
  * Keeps a crowd of waiting instances from all asking after each release. One that has lost such a race rests for
@@ -31,57 +28,58 @@ export class Crowd {
   readonly #clock: Clock
   readonly #countRivals: () => Promise<number | undefined>
   #rivals = 0
-  #countedAtMs = -Infinity
-  #lostRaces = 0
-  /** The releases since the first one, or since the last grant. Their mean distance is the length of a turn. */
-  #releases = 0
-  #sinceMs: number
+  #surveyedAtMs = -Infinity
+  /** When all queued callers can afford a rest. Those that have left count until the next survey. */
+  #patience = { fromMs: -Infinity, untilMs: Infinity }
+  /** What has happened since the first release, or since the last grant. */
+  #streak: { readonly sinceMs: number; releases: number; lostRaces: number }
 
   constructor(clock: Clock, countRivals: () => Promise<number | undefined>) {
     this.#clock = clock
     this.#countRivals = countRivals
-    this.#sinceMs = clock.now()
+    this.#streak = { sinceMs: clock.now(), releases: 0, lostRaces: 0 }
+  }
+
+  recordCaller({ options, startedMs, deadlineMs }: QueuedCaller): void {
+    const patience = this.#patience
+    if (options.signal !== undefined) patience.fromMs = Math.max(patience.fromMs, startedMs + SHORT_SIGNAL_MS)
+    patience.untilMs = Math.min(patience.untilMs, deadlineMs - FINAL_STRETCH_MS)
   }
 
   recordRelease(): void {
-    this.#releases += 1
+    this.#streak.releases += 1
   }
 
   recordGrant(): void {
-    this.#lostRaces = 0
-    this.#releases = 0
-    this.#sinceMs = this.#clock.now()
+    this.#streak = { sinceMs: this.#clock.now(), releases: 0, lostRaces: 0 }
   }
 
   /** Records that an attempt found too few permits after a release. Returns the rest that the `callers` can afford, if any. */
   recordLostRace(sentAtMs: number, callers: Iterable<QueuedCaller>): Rest | undefined {
-    this.#lostRaces += 1
-    const affordableMs = affordableRestMs(callers)
-    if (affordableMs <= 0) return undefined
     const nowMs = this.#clock.now()
-    this.#countIfDue(nowMs)
-    if (this.#rivals < MIN_RIVALS) return undefined
-    const divisor = Math.min(this.#lostRaces, MAX_REST_DIVISOR)
-    const limitMs = Math.min((this.#rivals * REST_PER_RIVAL_MS) / divisor, affordableMs)
-    const turnMs = (nowMs - this.#sinceMs) / this.#releases
+    const divisor = Math.min(++this.#streak.lostRaces, MAX_REST_DIVISOR)
+    if (nowMs - this.#surveyedAtMs >= SURVEY_INTERVAL_MS) this.#survey(nowMs, callers)
+    if (this.#rivals < MIN_RIVALS || !this.#isPatient(nowMs)) return undefined
+    const limitMs = Math.min(
+      (this.#rivals * REST_PER_RIVAL_MS) / divisor,
+      MAX_REST_MS,
+      this.#patience.untilMs - nowMs,
+    )
+    const turnMs = (nowMs - this.#streak.sinceMs) / this.#streak.releases
     const endsWithPoll = turnMs <= SHORT_TURN_ROUND_TRIPS * (nowMs - sentAtMs)
     return { untilMs: nowMs + Math.random() * limitMs, endsWithPoll }
   }
 
-  #countIfDue(nowMs: number): void {
-    if (nowMs - this.#countedAtMs < COUNT_INTERVAL_MS) return
-    this.#countedAtMs = nowMs
-    void this.#countRivals().then((rivals = 0) => {
-      this.#rivals = rivals
-    })
+  /** Reads the whole queue and asks the store, which would both cost too much at each lost race. */
+  #survey(nowMs: number, callers: Iterable<QueuedCaller>): void {
+    this.#surveyedAtMs = nowMs
+    this.#patience = { fromMs: -Infinity, untilMs: Infinity }
+    for (const caller of callers) this.recordCaller(caller)
+    if (this.#isPatient(nowMs)) void this.#countRivals().then((rivals = 0) => (this.#rivals = rivals))
+    else this.#rivals = 0
   }
-}
 
-function affordableRestMs(callers: Iterable<QueuedCaller>): number {
-  let limitMs = MAX_REST_MS
-  for (const { options, waitedMs, remainingMs } of callers) {
-    limitMs = Math.min(limitMs, remainingMs - FINAL_STRETCH_MS)
-    if (limitMs <= 0 || (options.signal !== undefined && waitedMs < SHORT_SIGNAL_MS)) return 0
+  #isPatient(nowMs: number): boolean {
+    return nowMs >= this.#patience.fromMs && nowMs < this.#patience.untilMs
   }
-  return limitMs
 }

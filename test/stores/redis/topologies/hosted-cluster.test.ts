@@ -1,7 +1,9 @@
 /** Simulates a hosted cluster whose proxy never answers `PUBSUB SHARDNUMSUB` without a channel argument. */
+import { once } from 'node:events'
 import { Cluster } from 'ioredis'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { Holdfast } from '../../../../src/index.js'
+import { Holdfast, ManualClock } from '../../../../src/index.js'
+import { engineOf } from '../../../contract/latency-environment.js'
 import { CLIENTS, type OpenClient } from '../../../contract/clients.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import type { Request } from '../../../support/proxy.js'
@@ -50,3 +52,27 @@ test.each(LIBRARIES)(
   },
   60_000,
 )
+
+test("after a count that failed, a semaphore's waiters are not counted for ten minutes", async () => {
+  const client = await open('ioredis 6')
+  const clock = new ManualClock()
+  const holdfast = new Holdfast(client.raw, { clock })
+  try {
+    await (await holdfast.lock('connect').acquire()).release()
+    const count = async () => engineOf(holdfast).subscriberCount?.({ family: 'semaphore', name: 'crowd' })
+    expect(await count()).toBe(0)
+    const raw = client.raw as Cluster
+    const ended = once(raw, 'end')
+    raw.disconnect()
+    await ended
+    expect(await count()).toBeUndefined()
+    await raw.connect()
+    await clock.advance(599_000)
+    expect(await count()).toBeUndefined()
+    await clock.advance(1_000)
+    expect(await count()).toBe(0)
+  } finally {
+    await holdfast.close({ drain: 0 })
+    client.destroy()
+  }
+}, 60_000)

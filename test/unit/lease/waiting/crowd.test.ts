@@ -7,26 +7,28 @@ const ROUND_TRIP_MS = 2
 
 afterEach(() => void vi.restoreAllMocks())
 
-function caller({
-  remainingMs = Infinity,
-  waitedMs = 0,
-  signal = undefined as AbortSignal | undefined,
-} = {}) {
-  return { remainingMs, waitedMs, options: { signal, waitTimeMs: waitedMs + remainingMs } }
-}
-
 /** Returns a waiter that has lost a race, and has learned the number of its rivals. Its rests are the longest. */
 async function amongRivals(rivals: number | undefined) {
   vi.spyOn(Math, 'random').mockReturnValue(1)
   const clock = new ManualClock()
   const count = vi.fn(() => Promise.resolve(rivals))
   const crowd = new Crowd(clock, count)
-  const lose = (...callers: QueuedCaller[]) =>
-    crowd.recordLostRace(clock.now() - ROUND_TRIP_MS, [caller(), ...callers])
-  const restMs = (...callers: QueuedCaller[]) => (lose(...callers)?.untilMs ?? clock.now()) - clock.now()
+  const callers: QueuedCaller[] = []
+  const join = (waitTimeMs: number, signal?: AbortSignal): void => {
+    const caller = {
+      startedMs: clock.now(),
+      deadlineMs: clock.now() + waitTimeMs,
+      options: { signal, waitTimeMs },
+    }
+    callers.push(caller)
+    crowd.recordCaller(caller)
+  }
+  const lose = () => crowd.recordLostRace(clock.now() - ROUND_TRIP_MS, callers)
+  const restMs = () => (lose()?.untilMs ?? clock.now()) - clock.now()
+  join(Infinity)
   expect(lose()).toBeUndefined()
   await clock.advance(10)
-  return { clock, count, crowd, lose, restMs }
+  return { callers, clock, count, crowd, join, lose, restMs }
 }
 
 test.each([
@@ -46,16 +48,46 @@ test('the length of a rest is random, so that the rivals do not ask together', a
 })
 
 test('a rest ends 250 ms before the earliest waitTime in the queue', async () => {
-  const { lose, restMs } = await amongRivals(100)
-  expect(restMs(caller({ remainingMs: 280 }), caller({ remainingMs: 300 }))).toBe(30)
-  expect(lose(caller({ remainingMs: 250 }))).toBeUndefined()
+  const { clock, join, lose, restMs } = await amongRivals(100)
+  for (const waitTimeMs of [280, 300]) join(waitTimeMs)
+  expect(restMs()).toBe(30)
+  await clock.advance(30)
+  expect(lose()).toBeUndefined()
 })
 
 test('a caller with a signal prevents rests for its first second', async () => {
-  const { restMs } = await amongRivals(100)
-  const { signal } = new AbortController()
-  expect(restMs(caller({ signal, waitedMs: 1_000 }))).toBe(100)
-  expect(restMs(caller({ signal, waitedMs: 999 }))).toBe(0)
+  const { clock, crowd, join, lose, restMs } = await amongRivals(100)
+  await clock.advance(990)
+  lose()
+  join(Infinity, new AbortController().signal)
+  await clock.advance(999)
+  expect(restMs()).toBe(0)
+  await clock.advance(1)
+  crowd.recordGrant()
+  expect(restMs()).toBe(200)
+})
+
+test('an impatient caller prevents rests and counts while it is queued, and for at most a second more', async () => {
+  const { callers, clock, count, join, lose, restMs } = await amongRivals(100)
+  join(1_200)
+  await clock.advance(1_000)
+  expect(restMs()).toBe(0)
+  expect(count).toHaveBeenCalledTimes(1)
+  callers.pop()
+  await clock.advance(1_000)
+  lose()
+  await clock.advance(0)
+  expect(restMs()).toBe(50)
+})
+
+test('reads the queue once a second, and not at each lost race', async () => {
+  const { callers, clock, lose } = await amongRivals(100)
+  const iterate = vi.spyOn(callers, Symbol.iterator)
+  for (let i = 0; i < 25; i++) {
+    await clock.advance(100)
+    lose()
+  }
+  expect(iterate).toHaveBeenCalledTimes(2)
 })
 
 test('rests shrink with each lost race, down to a quarter, until the next grant', async () => {
@@ -94,10 +126,3 @@ test.each([
     expect(lose()?.endsWithPoll).toBe(isPolled)
   },
 )
-
-test('a queue that cannot afford a rest does not count its rivals', async () => {
-  const { clock, count, lose } = await amongRivals(100)
-  await clock.advance(1_000)
-  lose(caller({ remainingMs: 200 }))
-  expect(count).toHaveBeenCalledTimes(1)
-})
