@@ -27,6 +27,11 @@ export class ReplicationObserver {
   readonly #record: (event: CoordinatorEvent) => void
   /** For each connection, the owners that were granted a lock since the connection's last WAIT command. */
   readonly #ownersAwaitingWait = new Map<number, readonly string[]>()
+  /**
+   * For each connection, the owners whose WAIT has just timed out. If another script of their batch was resent after
+   * NOSCRIPT, a second WAIT follows, and the replicas that it counts have their grants too.
+   */
+  readonly #ownersOfShortWait = new Map<number, readonly string[]>()
 
   constructor(proxy: ProxyId, record: (event: CoordinatorEvent) => void) {
     this.#proxyId = proxy
@@ -50,10 +55,13 @@ export class ReplicationObserver {
   }
 
   #recordWait(connection: number, requestedAcks: number, value: Reply['value']): void {
-    const owners = this.#ownersAwaitingWait.get(connection) ?? []
-    this.#ownersAwaitingWait.delete(connection)
-    if (owners.length === 0) return
     const acks = typeof value === 'number' ? value : null
+    const isEnough = acks !== null && acks >= requestedAcks
+    const newOwners = this.#ownersAwaitingWait.get(connection) ?? []
+    const owners = isEnough ? [...(this.#ownersOfShortWait.get(connection) ?? []), ...newOwners] : newOwners
+    this.#ownersAwaitingWait.delete(connection)
+    this.#ownersOfShortWait.set(connection, isEnough || acks === null ? [] : newOwners)
+    if (owners.length === 0) return
     this.#record({ is: 'waited', ...this.#proxyId, owners, asked: requestedAcks, acks })
   }
 

@@ -163,3 +163,25 @@ test('deploymentsOf() returns one deployment per `acks` value for a topology wit
   )
   expect(titles).toEqual(['single', "replicas, `acks: 'all'`", 'replicas, by default'])
 })
+
+test('`ReplicationObserver` credits a grant with a second WAIT on its connection, which covers all earlier writes', () => {
+  const owner = '78b6ac03-0048-4fce-8428-bd40e0fef08f:1'
+  /** Returns the counts that are recorded for a grant. Each WAIT is a connection and a reply. */
+  const recordedAcks = (...waits: [number, Reply['value']][]) => {
+    const acks: unknown[] = []
+    const observer = new ReplicationObserver({ seat: 1, way: 0 }, (event) => {
+      if (event.is === 'waited' && event.owners.includes(owner)) acks.push(event.acks)
+    })
+    const reply = (argv: string[], connection: number, value: Reply['value']): void => {
+      const request = { connection, name: argv[0] ?? '', argv, bytes: Buffer.of() }
+      observer.observe({ connection, request, value, bytes: Buffer.of() })
+    }
+    reply(['EVALSHA', 'sha', '1', 'lock', owner], 1, 1)
+    for (const [connection, value] of waits) reply(['WAIT', '1', '250'], connection, value)
+    return acks
+  }
+  expect(recordedAcks([1, 0], [1, 1])).toEqual([0, 1])
+  expect(recordedAcks([1, 0], [2, 1])).toEqual([0])
+  expect(recordedAcks([1, 0], [1, 0], [1, 1])).toEqual([0])
+  expect(recordedAcks([1, new Error('UNBLOCKED')], [1, 1])).toEqual([null])
+})
