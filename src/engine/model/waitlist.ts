@@ -1,6 +1,6 @@
 /**
  * The rule for which process gets a busy exclusive lock next. Each waiting instance has one entry in a waitlist, which
- * is ordered by how long its oldest caller has waited. Renewals and releases never touch it.
+ * is ordered by the start of its oldest caller at the time it joined. Renewals and releases never touch it.
  *
  * 1. A free lock is refused to a request that names a waiter, unless that waiter is first or the waitlist is empty.
  * 2. A refusal gives the waiter an entry. A grant or a leave removes it, and wakes the next waiter if it was first.

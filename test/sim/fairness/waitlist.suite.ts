@@ -8,6 +8,7 @@ import type { WakeupEvent } from '../../../src/index.js'
 import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from '../search/deployments.js'
 import { NAME, withFleet, type Fleet, type FleetSpec, type Member } from './fleet.js'
+import { givingUpSuite } from './giving-up.suite.js'
 import { writersSuite } from './writers.suite.js'
 
 vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
@@ -176,6 +177,8 @@ export function waitlistSuite(spec: FleetSpec): void {
       expect(fleet.grants.at(-1)?.waitedMs).toBeLessThan(MAX_FREE_MS)
       await outsiders
     })
+
+    givingUpSuite(scenario)
 
     for (const how of ['times out', 'aborts', 'closes'] as const)
       scenario(`lets a waiter that ${how} delay nobody`, async (fleet) => {
