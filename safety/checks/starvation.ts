@@ -39,6 +39,8 @@ const REPORTED_AFTER_MS = SIMULTANEOUS_WITHIN_MS + OVERTAKING_GRACE_MS
  * largest semaphore in the run.
  */
 const MAX_IN_FLIGHT_GRANTS = 3
+/** A process hands the lock to its own callers for 10 ms after a grant. The last of them may need a command. */
+const TURN_MS = 20
 /** Connections and subscriptions are restored within this time after a fault. */
 const RECOVERY_MS = 2_000
 /**
@@ -94,7 +96,9 @@ function checkWaiter(history: History, waiter: Attempt, attempts: readonly Attem
     ...(isWriter(waiter) ? pauseSpans(history, lock) : []),
   ]
   return gapsIn(waitSpan, exemptSpans).flatMap((span) => {
-    const lateGrants = grantsAfterGrace(overtakingHolds, span, stalls)
+    const lateGrants = grantsAfterGrace(overtakingHolds, span, stalls).filter(
+      (hold) => !isTurnOfOlderProcess(history, hold, waiter, attempts),
+    )
     const violatingGrant = lateGrants[MAX_IN_FLIGHT_GRANTS]
     if (violatingGrant === undefined) return []
     const message = `${String(lateGrants.length)} later calls were granted before ${call}, which had been overtaken for over ${String(OVERTAKING_GRACE_MS)} ms`
@@ -205,6 +209,40 @@ function mustYieldTo({ parent, waitMs, invokedAt, side }: Attempt, waiter: Attem
     waitMs > 0 &&
     invokedAt >= waiter.invokedAt + SIMULTANEOUS_WITHIN_MS &&
     !areBothReaders
+  )
+}
+
+/**
+ * Whether the hold is the turn of a process that was ahead of `waiter` in a waitlist. A process keeps its place from one
+ * call to the next, for as long as some call waits and none is granted.
+ */
+function isTurnOfOlderProcess(
+  history: History,
+  hold: Hold,
+  waiter: Attempt,
+  attempts: readonly Attempt[],
+): boolean {
+  const { process, lock, grantedAt, attempt } = hold
+  const kind = history.config.locks.find(({ name }) => name === lock)?.kind ?? ''
+  const usesWaitlist = ({ side, waitMs, parent }: Attempt): boolean =>
+    (side === 'write' || ['lock', 'mutex', 'fenced'].includes(kind)) && waitMs > 100 && parent === undefined
+  if (history.config.hasWaitlists !== true || process === waiter.process || !usesWaitlist(waiter))
+    return false
+  const waits = attempts
+    .filter((other) => other.process === process && usesWaitlist(other))
+    .map((other) => ({ from: other.invokedAt, to: waitEndOf(history, other) }))
+  const hasHadTurn = history
+    .holdsOf(lock)
+    .some(
+      (other) =>
+        other.process === process &&
+        other.grantedAt > waiter.invokedAt &&
+        other.grantedAt < grantedAt - TURN_MS,
+    )
+  return (
+    usesWaitlist(attempt) &&
+    !hasHadTurn &&
+    gapsIn({ from: waiter.invokedAt, to: grantedAt }, waits).length === 0
   )
 }
 

@@ -315,6 +315,8 @@ export interface RunConfig {
   readonly counts?: boolean | undefined
   /** Whether the store frees a renewed lease as soon as its process has ended. @defaultValue false */
   readonly releasesOnExit?: boolean | undefined
+  /** Whether processes that wait for an exclusive lock take turns through a waitlist. @defaultValue false */
+  readonly hasWaitlists?: boolean | undefined
   /** Whether the workers set `fencingTokens: 'clock'`. @defaultValue false */
   readonly clockTokens?: boolean | undefined
   /** All locks of the run, including the members of multi-locks. */

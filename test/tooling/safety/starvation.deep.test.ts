@@ -22,11 +22,18 @@ interface Overtaking {
   readonly others?: Invoked
   /** When the last later call is granted. */
   readonly until?: number
+  readonly hasWaitlists?: boolean
 }
 
 /** A call waits from 0 on. From 1,100 on, another process gets the lock every 100 ms. */
-function overtaken({ spec = { kind: 'lock', name: LOCK }, waiter, others, until = 6_000 }: Overtaking = {}) {
-  const scenario = new Scenario([spec]).call(0, WAITER, {
+function overtaken({
+  spec = { kind: 'lock', name: LOCK },
+  waiter,
+  others,
+  until = 6_000,
+  hasWaitlists,
+}: Overtaking = {}) {
+  const scenario = new Scenario([spec], { hasWaitlists }).call(0, WAITER, {
     is: 'invoke',
     lock: LOCK,
     waitMs: null,
@@ -78,6 +85,41 @@ describe('the starvation check', () => {
         .coordinator(leftAt, { is: 'gone', who: '3.1', killed: true, how: 'signal SIGKILL' })
     expect(starved(behind(3_000))).toEqual([WAITER])
     expect(starved(behind(4_000))).not.toContain(WAITER)
+  })
+
+  describe('with a waitlist, which serves the process that has waited longest', () => {
+    /** Three callers overtake after the grace period. Then 3.1 is served, whose first call gave up at 1,050. */
+    const withTurn = ({
+      firstAt = -10,
+      secondAt = 1_020,
+      ...overtaking
+    }: Overtaking & { firstAt?: number; secondAt?: number }) =>
+      overtaken({ until: 3_400, hasWaitlists: true, ...overtaking })
+        .call(firstAt, '3.1#1', { is: 'invoke', lock: LOCK, waitMs: 1_050 - firstAt })
+        .call(1_050, '3.1#1', { is: 'refused', why: 'busy' })
+        .call(secondAt, '3.1#2', { is: 'invoke', lock: LOCK, waitMs: null })
+        .call(3_460, '3.1#2', { is: 'granted', owner: 'client-c:1', until: 4_000, ttlMs: 1_000 })
+    const withSecondGrant = (at: number) =>
+      withTurn({})
+        .call(3_000, '3.1#3', { is: 'invoke', lock: LOCK, waitMs: null })
+        .call(at, '3.1#3', { is: 'granted', owner: 'client-c:2', until: 4_000, ttlMs: 1_000 })
+
+    test('does not count the turn of a process that was ahead, or its hand-offs', () => {
+      expect(starved(withTurn({}))).toEqual([])
+      expect(starved(withSecondGrant(3_470))).toEqual([])
+    })
+
+    test('counts its next turn, and every grant to a process that came later or had a break', () => {
+      expect(starved(withSecondGrant(3_490))).toEqual([WAITER])
+      expect(starved(withTurn({ until: 3_500 }))).toEqual([WAITER])
+      expect(starved(withTurn({ firstAt: 10 }))).toEqual([WAITER])
+      expect(starved(withTurn({ secondAt: 1_060 }))).toEqual([WAITER])
+    })
+
+    test('counts that turn if the store or the object has no waitlist', () => {
+      expect(starved(withTurn({ hasWaitlists: false }))).toEqual([WAITER])
+      expect(starved(withTurn({ spec: PERMITS }))).toEqual([WAITER])
+    })
   })
 
   test('restarts the grace period after a fault that affects the waiter, but not after other faults', () => {
