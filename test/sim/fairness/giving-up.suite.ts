@@ -87,6 +87,22 @@ export function givingUpSuite(
       expect(fleet.order).toBe('holder w1 w2')
     })
 
+  scenario('passes an old place on to a new caller just after a lost race', async (fleet) => {
+    const {
+      members: [distant, second],
+      overtake,
+    } = await contest(fleet)
+    const abort = await lineUpAbortable(fleet, distant)
+    const calls = await fleet.lineUp([second])
+    await sleep(2_000)
+    const release = await overtake()
+    calls.push(...(await fleet.lineUp([distant])))
+    await abort()
+    await release()
+    await Promise.all(calls)
+    expect(fleet.order).toBe('holder w1 w2')
+  })
+
   scenario('ranks a process by its next caller if it lost a race long ago', async (fleet) => {
     const {
       members: [distant, second],
@@ -116,7 +132,7 @@ export function givingUpSuite(
     const release = await overtake()
     // This caller never reserves. The end of a reservation would wake the next one, which must rejoin by itself.
     const abort = await lineUpAbortable(fleet, distant)
-    await sleep(250)
+    await sleep(950)
     calls.push(...(await fleet.lineUp([distant, third])))
     await abort()
     await release()
