@@ -63,10 +63,12 @@ if ARGV[1] == 'fair' then
 end
 return reply`
 
+/** Takes a cursor and the names of the semaphores. Returns the next cursor, and each key with its TTL and value. */
 const LIST_KEYS_SCRIPT = `
-local semaphores, reply = {}, {}
-for _, name in ipairs(ARGV) do semaphores[name] = true end
-for _, key in ipairs(redis.call('keys', '*')) do
+local page = redis.call('scan', ARGV[1], 'count', 1000)
+local semaphores, reply = {}, {page[1]}
+for i = 2, #ARGV do semaphores[ARGV[i]] = true end
+for _, key in ipairs(page[2]) do
   local value = semaphores[key] and redis.call('get', key)
   if string.find(key, ':reservation$') then
     value = redis.call('type', key).ok == 'hash' and redis.call('hget', key, 'waiter') or redis.call('get', key)
@@ -193,13 +195,23 @@ export class RedisAdmin implements AdminClient {
     }
   }
 
-  /** Lists all keys. This method uses a longer timeout, because there can be tens of thousands of keys. */
+  /**
+   * Lists all keys, a page at a time. A long run leaves hundreds of thousands, and one script for all of them would
+   * outlast the timeout of a snapshot, which closes the shared connection.
+   */
   async keys(locks: readonly LockSpec[]): Promise<RemainingKey[]> {
     const semaphores = locks.filter(({ kind }) => kind === 'permits').map(({ name }) => name)
-    const reply = toStrings(await this.#retry(['EVAL', LIST_KEYS_SCRIPT, 0, ...semaphores], RETRY_TIMEOUT_MS))
-    return reply.flatMap((key, i) =>
-      i % 3 === 0 ? [{ key, ttlMs: Number(reply[i + 1]), value: reply[i + 2] || undefined }] : [],
-    )
+    // SCAN may return a key twice.
+    const keys = new Map<string, RemainingKey>()
+    let cursor = '0'
+    do {
+      const command = ['EVAL', LIST_KEYS_SCRIPT, 0, cursor, ...semaphores]
+      const [nextCursor = '0', ...page] = toStrings(await this.#retry(command, RETRY_TIMEOUT_MS))
+      for (const [i, key] of page.entries())
+        if (i % 3 === 0) keys.set(key, { key, ttlMs: Number(page[i + 1]), value: page[i + 2] || undefined })
+      cursor = nextCursor
+    } while (cursor !== '0')
+    return [...keys.values()]
   }
 
   /** Lists the subscribed channels, except those of the Sentinels. */

@@ -51,3 +51,15 @@ test('`RedisAdmin` does not time out a reply that arrived while the event loop w
   expect(await Promise.all(replies)).toEqual(['PONG', 'PONG'])
   admin.close()
 })
+
+test('RedisAdmin.keys() lists many keys in several commands, so that it never blocks the server for long', async () => {
+  await using server = await startRedis()
+  const admin = new RedisAdmin(server.port, 100)
+  await server.send('EVAL', "for i = 1, 5000 do redis.call('set', 'key ' .. i, 1) end", 0)
+  await server.send('CONFIG', 'RESETSTAT')
+  const keys = (await admin.keys([])).map(({ key }) => key)
+  expect(keys.sort()).toEqual(Array.from({ length: 5_000 }, (_, i) => `key ${i + 1}`).sort())
+  const evalCount = /^cmdstat_eval:calls=(\d+)/m.exec(String(await server.send('INFO', 'commandstats')))?.[1]
+  expect(Number(evalCount)).toBeGreaterThanOrEqual(5)
+  admin.close()
+})
