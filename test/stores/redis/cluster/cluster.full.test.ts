@@ -166,6 +166,21 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
     await untilSubscribed(name)
     expect(await handOver(lease, waiting)).toBeLessThan(POLL_INTERVAL_MS / 2)
   }, 60_000)
+
+  it('subscribes again when the server ends a subscription', async () => {
+    const name = `ended:${client}`
+    const [one, other] = [await start(client), await start(client)]
+    const lease = await one.lock(name).acquire()
+    const waiting = other.lock(name).acquire(SLOW_POLLING)
+    await untilSubscribed(name)
+    const primary = await cluster.primaryOf(slotOf(name))
+    await eventually(async () => (await waitlistInKey(primary, 'lock', name)).length > 0, 'a waiter')
+    // A failover ends subscriptions too. Here the slot keeps its node, so polling the slot map cannot restore them.
+    await primary.send('CLUSTER', 'DELSLOTS', slotOf(name))
+    await primary.send('CLUSTER', 'ADDSLOTS', slotOf(name))
+    await untilSubscribed(name)
+    expect(await handOver(lease, waiting)).toBeLessThan(POLL_INTERVAL_MS / 2)
+  }, 60_000)
 })
 
 it.each(['ioredis 6', ...inMatrixRun(...NAMES.filter((name) => name !== 'ioredis 6'))])(
