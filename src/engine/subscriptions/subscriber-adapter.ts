@@ -11,6 +11,11 @@ export interface SubscriberEvents {
    * called. If `channels` is omitted, all channels are affected.
    */
   onDown(cause: unknown, channels?: readonly string[]): void
+  /**
+   * A cluster node ended the subscription to a shard channel, because its slot moved or failed over. The adapter does
+   * not restore it, since it may now belong on another node.
+   */
+  onShardChannelEnded?(channel: string): void
 }
 
 /** The kind of subscription: a single channel, a glob pattern of channels, or a shard channel in a Redis cluster. */

@@ -54,13 +54,7 @@ export class GlideSubscriberConnection implements SubscriberConnection {
     const [first = '', second = '', third = ''] = parts
     if (kind === 'message' || kind === 'smessage') this.#handlers.onMessage(first, second)
     if (kind === 'pmessage') this.#handlers.onMessage(second, third, first)
-    if (kind === 'sunsubscribe') this.#onForcedUnsubscribe(first)
-  }
-
-  /** Drops the connection after the server has ended a sharded subscription because its slot moved. */
-  #onForcedUnsubscribe(channel: string): void {
-    this.#connection.close()
-    this.#handlers.onDrop(new Error(`The server ended the subscription to ${channel}`))
+    if (kind === 'sunsubscribe') this.#handlers.onShardChannelEnded?.(first)
   }
 }
 

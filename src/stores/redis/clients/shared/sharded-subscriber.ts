@@ -119,6 +119,9 @@ export class ShardedSubscriber implements SubscriberAdapter {
         node.down = restoredChannels !== undefined
         this.#events.onResync(restoredChannels?.filter((channel) => channels.has(channel)) ?? [...channels])
       },
+      onShardChannelEnded: (channel) => {
+        this.#interruptChannel(channel, node, new Error(`The server ended the subscription to ${channel}`))
+      },
     })
     const node: ShardNode = { address, subscriber, channels, down: false }
     this.#primaries.set(address, node)
@@ -184,11 +187,19 @@ export class ShardedSubscriber implements SubscriberAdapter {
       // channel's waiters check the current state again.
       if (this.#nodeByChannel.get(channel) === newNode) this.#events.onResync([channel])
     } catch (error) {
-      if (this.#nodeByChannel.get(channel) !== newNode) return
-      newNode.channels.delete(channel)
-      this.#nodeByChannel.set(channel, undefined)
-      this.#source.refresh()
-      this.#events.onDown(error, [channel])
+      // After a connection error, the node's subscriber would keep restoring a channel that it no longer serves.
+      if (this.#nodeByChannel.get(channel) === newNode) void newNode.subscriber.unsubscribe(channel, 'shard')
+      this.#interruptChannel(channel, newNode, error)
     }
+  }
+
+  /** Takes the channel from `node`, if it is still there. The next check of the slot map subscribes to it again. */
+  #interruptChannel(channel: string, node: ShardNode, cause: unknown): void {
+    if (this.#nodeByChannel.get(channel) !== node) return
+    node.channels.delete(channel)
+    this.#nodeByChannel.set(channel, undefined)
+    this.#source.refresh()
+    this.#events.onDown(cause, [channel])
+    this.#schedulePoll()
   }
 }
