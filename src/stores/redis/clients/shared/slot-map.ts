@@ -80,7 +80,11 @@ export class SlotMap implements PrimaryLocator {
   }
 }
 
-function parseSlotRanges(reply: RawReply, { fallbackHost, mapAddress }: SlotSource): SlotRange[] {
+/** Decodes a reply to CLUSTER SLOTS. */
+export function parseSlotRanges(
+  reply: RawReply,
+  { fallbackHost, mapAddress }: Omit<SlotSource, 'querySlots'>,
+): SlotRange[] {
   return listOf(reply).map((entry) => {
     const [from, to, primary] = listOf(entry)
     const [name, port] = listOf(primary)
