@@ -174,7 +174,7 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
     const waiting = other.lock(name).acquire(SLOW_POLLING)
     await untilSubscribed(name)
     const primary = await cluster.primaryOf(slotOf(name))
-    await eventually(async () => (await waitlistInKey(primary, 'lock', name)).length > 0, 'a waiter')
+    await eventually(async () => (await waitlistInKey(primary, 'lock', name))?.length === 1, 'a waiter')
     // A failover ends subscriptions too. Here the slot keeps its node, so polling the slot map cannot restore them.
     await primary.send('CLUSTER', 'DELSLOTS', slotOf(name))
     await primary.send('CLUSTER', 'ADDSLOTS', slotOf(name))

@@ -13,23 +13,26 @@ import { CLUSTER_CLIENTS, connectToCluster } from './clients.js'
 const KEY = 'b'
 const NAMES = Object.keys(CLUSTER_CLIENTS)
 
-const FAULTS: Record<string, (primary: RedisServer) => unknown> = {
-  'is frozen': (primary) => primary.pause(),
+const FAULTS = [
+  { fault: 'is frozen', inject: (primary: RedisServer): unknown => primary.pause() },
   // It then reports no slots, and the other nodes list it with port 0.
-  'has lost its configuration': (primary) => primary.send('CLUSTER', 'RESET', 'HARD'),
-}
+  {
+    fault: 'has lost its configuration',
+    inject: (primary: RedisServer) => primary.send('CLUSTER', 'RESET', 'HARD'),
+  },
+]
 
 test.each(
-  NAMES.filter((name) => name.startsWith('node-redis')).flatMap((name) =>
-    Object.keys(FAULTS).map((fault) => [name, fault]),
-  ),
+  Object.entries(CLUSTER_CLIENTS)
+    .filter(([name]) => name.startsWith('node-redis'))
+    .flatMap(([name, open]) => FAULTS.map((fault) => ({ name, open, ...fault }))),
 )(
-  '%s finds the successor of a primary that %s',
-  async (name, fault) => {
+  '$name finds the successor of a primary that $fault',
+  async ({ open, inject }) => {
     await using cluster = await startCluster({ primaries: 2, noFailover: true })
     const [primary, otherPrimary, successor] = cluster.nodes as [RedisServer, RedisServer, RedisServer]
     expect(await cluster.primaryOf(slotOf(KEY))).toBe(primary)
-    const client = await CLUSTER_CLIENTS[name]!(cluster.port)
+    const client = await open(cluster.port)
     using _closing = { [Symbol.dispose]: () => client.destroy() }
     const raw = client.raw as NodeRedisCluster
     const reloadUntil = (isDone: () => boolean | Promise<boolean>, description: string) =>
@@ -38,7 +41,7 @@ test.each(
         return isDone()
       }, description)
 
-    await FAULTS[fault]!(primary)
+    await inject(primary)
     await otherPrimary.send('CONFIG', 'RESETSTAT')
     await reloadUntil(
       async () => (await commandCount(otherPrimary, 'cluster\\|slots')) >= 3,
