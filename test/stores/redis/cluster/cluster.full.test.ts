@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ManualClock, type Holdfast, type HoldfastOptions, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { engineOf } from '../../../contract/latency-environment.js'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
@@ -182,6 +183,40 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
     expect(await handOver(lease, waiting)).toBeLessThan(POLL_INTERVAL_MS / 2)
   }, 60_000)
 })
+
+it.each(Object.entries(CLUSTER_CLIENTS))(
+  '%s subscribes again to only the channel that the server ended, each time',
+  async (_name, open) => {
+    const [ended, kept] = ['{b}:ended', '{f}:kept']
+    const primary = await cluster.primaryOf(slotOf(ended))
+    expect(await cluster.primaryOf(slotOf(kept))).toBe(primary)
+    const client = await open(cluster.port)
+    using _closingClient = { [Symbol.dispose]: () => client.destroy() }
+    const adapter = createAdapter(client.raw)
+    await using _closingAdapter = { [Symbol.asyncDispose]: () => adapter.close() }
+    await eventually(() => adapter.readiness === 'ready', 'the client is connected')
+    const notifications = new Set<string>()
+    const subscriber = adapter.createSubscriber(
+      {
+        onMessage: () => undefined,
+        onDown: (_cause, channels) => notifications.add(`down ${String(channels)}`),
+        onResync: (channels) => notifications.add(`resync ${String(channels)}`),
+      },
+      true,
+    )
+    await using _closingSubscriber = { [Symbol.asyncDispose]: () => subscriber.close() }
+    for (const channel of [ended, kept]) await subscriber.subscribe(channel)
+
+    for (let round = 0; round < 2; round++) {
+      notifications.clear()
+      await primary.send('CLUSTER', 'DELSLOTS', slotOf(ended))
+      await primary.send('CLUSTER', 'ADDSLOTS', slotOf(ended))
+      await eventually(() => notifications.has(`resync ${ended}`), 'the channel is restored')
+      expect([...notifications]).toEqual([`down ${ended}`, `resync ${ended}`])
+    }
+  },
+  60_000,
+)
 
 it.each(['ioredis 6', ...inMatrixRun(...NAMES.filter((name) => name !== 'ioredis 6'))])(
   '%s acquires and renews a multiLock whose members are in different slots',

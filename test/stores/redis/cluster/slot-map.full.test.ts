@@ -1,5 +1,7 @@
 /** Holdfast makes a cluster client reload its slot map, also when some or all of the known nodes are of no use. */
 import { expect, test } from 'vitest'
+import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/client.js'
+import { refreshSlots } from '../../../../src/stores/redis/clients/ioredis/topology.js'
 import type { NodeRedisCluster } from '../../../../src/stores/redis/clients/node-redis/client.js'
 import { addressOf, refreshTopology } from '../../../../src/stores/redis/clients/node-redis/topology.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
@@ -52,6 +54,24 @@ test.each(
       () => addressOf(raw, KEY) === `127.0.0.1:${successor.port}`,
       'the client has the new map',
     )
+  },
+  60_000,
+)
+
+test.each(Object.entries(CLUSTER_CLIENTS).filter(([name]) => name.startsWith('ioredis')))(
+  '%s does not connect to an unused replica after a reload that succeeds',
+  async (_name, open) => {
+    await using cluster = await startCluster({ primaries: 1, noFailover: true })
+    const [, replica] = cluster.nodes as [RedisServer, RedisServer]
+    const client = await open(cluster.port)
+    using _closing = { [Symbol.dispose]: () => client.destroy() }
+    const raw = client.raw as IoredisClient
+    await eventually(() => raw.status === 'ready', 'the client is connected')
+
+    refreshSlots(raw)
+    // This call joins the reload that is running.
+    expect(await new Promise((resolve) => raw.refreshSlotsCache?.(resolve))).toBeUndefined()
+    expect(raw.nodes?.().find(({ options }) => options.port === replica.port)?.status).toBe('wait')
   },
   60_000,
 )

@@ -9,6 +9,7 @@ import {
   ShardedSubscriber,
   type ShardSource,
 } from '../../../../../../src/stores/redis/clients/shared/sharded-subscriber.js'
+import { simulateEachTest } from '../../../../../sim/each-test.js'
 import { eventually } from '../../../../../support/eventually.js'
 
 /** A fake cluster that records which node owns each channel and which channels each node is subscribed to. */
@@ -163,6 +164,47 @@ describe('ShardedSubscriber', () => {
     cluster.slots.set('x', 'b')
     await subscriber.subscribe('x')
     expect(cluster.subscribed.get('b')).toEqual(new Set(['x']))
+    await subscriber.close()
+  })
+})
+
+describe('ShardedSubscriber, after a node has ended a subscription,', () => {
+  simulateEachTest()
+
+  test('restores it without waiting for the periodic check of the slot map', async () => {
+    const subscriber = createSubscriber()
+    await subscriber.subscribe('x')
+    cluster.connections.get('a')?.onShardChannelEnded?.('x')
+    await sleep(1_000)
+    expect(notifications).toEqual(['down x', 'resync x'])
+    await subscriber.close()
+  })
+
+  test('does not restore a channel that was unsubscribed', async () => {
+    const subscriber = createSubscriber()
+    await subscriber.subscribe('x')
+    await subscriber.unsubscribe('x')
+    cluster.connections.get('a')?.onShardChannelEnded?.('x')
+    await sleep(10_000)
+    expect(notifications).toEqual([])
+    await subscriber.close()
+  })
+
+  test('leaves the channel only on its final node if a connection fails on the way', async () => {
+    cluster.slots.set('x', 'a').set('y', 'b')
+    const subscriber = createSubscriber()
+    await Promise.all([subscriber.subscribe('x'), subscriber.subscribe('y')])
+    let fail: (error: Error) => void = () => undefined
+    cluster.nextResult.set('x', new Promise((_resolve, reject) => (fail = reject)))
+    cluster.slots.set('x', 'b')
+    cluster.connections.get('a')?.onShardChannelEnded?.('x')
+    await eventually(() => !cluster.nextResult.has('x'), 'the channel is moving')
+    // After a connection error, a node's subscriber keeps the channel in order to restore it.
+    cluster.subscribed.get('b')?.add('x')
+    fail(new AdapterError('cut', { kind: 'connection', outcome: 'unknown' }))
+    cluster.slots.set('x', 'c')
+    await eventually(() => notifications.includes('resync x'), 'the channel is restored')
+    expect(Object.fromEntries(cluster.subscribed)).toEqual({ b: new Set(['y']), c: new Set(['x']) })
     await subscriber.close()
   })
 })
