@@ -13,25 +13,19 @@ export interface ClusterClient {
   destroy(): void
 }
 
-/** The port of one seed node, or those of several. */
-type Seeds = number | readonly number[]
-
 /** Client factories, keyed by library and version. */
-export const CLUSTER_CLIENTS: Readonly<Record<string, (seeds: Seeds) => Promise<ClusterClient>>> = {
-  'ioredis 5': (seeds) => ioredis(new Cluster5(addressesOf(seeds), slotsTimeout()) as unknown as Cluster6),
-  'ioredis 6': (seeds) => ioredis(new Cluster6(addressesOf(seeds), slotsTimeout())),
-  'node-redis 5': (seeds) => nodeRedis(nodeRedis5.createCluster, seeds),
-  'node-redis 6': (seeds) => nodeRedis(createCluster6, seeds),
+export const CLUSTER_CLIENTS: Readonly<Record<string, (port: number) => Promise<ClusterClient>>> = {
+  'ioredis 5': (port) =>
+    ioredis(new Cluster5([{ host: '127.0.0.1', port }], slotsTimeout()) as unknown as Cluster6),
+  'ioredis 6': (port) => ioredis(new Cluster6([{ host: '127.0.0.1', port }], slotsTimeout())),
+  'node-redis 5': (port) => nodeRedis(nodeRedis5.createCluster, port),
+  'node-redis 6': (port) => nodeRedis(createCluster6, port),
   'valkey-glide 2': glide,
 }
 
-function addressesOf(seeds: Seeds): { host: string; port: number }[] {
-  return [seeds].flat().map((port) => ({ host: '127.0.0.1', port }))
-}
-
-async function glide(seeds: Seeds): Promise<ClusterClient> {
+async function glide(port: number): Promise<ClusterClient> {
   const client = await GlideClusterClient.createClient({
-    addresses: addressesOf(seeds),
+    addresses: [{ host: '127.0.0.1', port }],
     ...GLIDE_TIMEOUTS,
   })
   return {
@@ -50,9 +44,8 @@ function ioredis(client: Cluster6): Promise<ClusterClient> {
   return Promise.resolve({ raw: client, destroy })
 }
 
-async function nodeRedis(createCluster: typeof createCluster6, seeds: Seeds): Promise<ClusterClient> {
-  const rootNodes = addressesOf(seeds).map(({ host, port }) => ({ url: `redis://${host}:${String(port)}` }))
-  const client = createCluster({ rootNodes })
+async function nodeRedis(createCluster: typeof createCluster6, port: number): Promise<ClusterClient> {
+  const client = createCluster({ rootNodes: [{ url: `redis://127.0.0.1:${String(port)}` }] })
   client.on('error', () => undefined)
   await client.connect()
   return {
@@ -71,10 +64,10 @@ export interface ClusterInstance extends AsyncDisposable {
 /** Connects a new instance with the named client library. */
 export async function connectToCluster(
   name: string,
-  seeds: Seeds,
+  port: number,
   options?: HoldfastOptions,
 ): Promise<ClusterInstance> {
-  const client = await (CLUSTER_CLIENTS[name] as (at: Seeds) => Promise<ClusterClient>)(seeds)
+  const client = await (CLUSTER_CLIENTS[name] as (at: number) => Promise<ClusterClient>)(port)
   const holdfast = new Holdfast(client.raw, options)
   const dispose = async (): Promise<void> => {
     await holdfast.close({ drain: 0 })

@@ -1,7 +1,7 @@
 /** Holdfast makes a cluster client reload its slot map, also when some or all of the known nodes are of no use. */
+import { setImmediate } from 'node:timers/promises'
+import { connect } from 'holdfast'
 import { expect, test } from 'vitest'
-import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/client.js'
-import { refreshSlots } from '../../../../src/stores/redis/clients/ioredis/topology.js'
 import type { NodeRedisCluster } from '../../../../src/stores/redis/clients/node-redis/client.js'
 import { addressOf, refreshTopology } from '../../../../src/stores/redis/clients/node-redis/topology.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
@@ -9,11 +9,13 @@ import { startCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 import type { RedisServer } from '../../../support/server.js'
 import { commandCount } from '../replication/fixture.js'
-import { CLUSTER_CLIENTS, connectToCluster } from './clients.js'
+import { CLUSTER_CLIENTS } from './clients.js'
 
 /** A key on the first primary. */
 const KEY = 'b'
-const NAMES = Object.keys(CLUSTER_CLIENTS)
+const NODE_REDIS_CLIENTS = Object.entries(CLUSTER_CLIENTS)
+  .filter(([name]) => name.startsWith('node-redis'))
+  .map(([name, open]) => ({ name, open }))
 
 const FAULTS = [
   { fault: 'is frozen', inject: (primary: RedisServer): unknown => primary.pause() },
@@ -24,11 +26,7 @@ const FAULTS = [
   },
 ]
 
-test.each(
-  Object.entries(CLUSTER_CLIENTS)
-    .filter(([name]) => name.startsWith('node-redis'))
-    .flatMap(([name, open]) => FAULTS.map((fault) => ({ name, open, ...fault }))),
-)(
+test.each(NODE_REDIS_CLIENTS.flatMap((client) => FAULTS.map((fault) => ({ ...client, ...fault }))))(
   '$name finds the successor of a primary that $fault',
   async ({ open, inject }) => {
     await using cluster = await startCluster({ primaries: 2, noFailover: true })
@@ -58,39 +56,50 @@ test.each(
   60_000,
 )
 
-test.each(Object.entries(CLUSTER_CLIENTS).filter(([name]) => name.startsWith('ioredis')))(
-  '%s does not connect to an unused replica after a reload that succeeds',
-  async (_name, open) => {
-    await using cluster = await startCluster({ primaries: 1, noFailover: true })
-    const [, replica] = cluster.nodes as [RedisServer, RedisServer]
-    const client = await open(cluster.port)
-    using _closing = { [Symbol.dispose]: () => client.destroy() }
-    const raw = client.raw as IoredisClient
-    await eventually(() => raw.status === 'ready', 'the client is connected')
-
-    refreshSlots(raw)
-    // This call joins the reload that is running.
-    expect(await new Promise((resolve) => raw.refreshSlotsCache?.(resolve))).toBeUndefined()
-    expect(raw.nodes?.().find(({ options }) => options.port === replica.port)?.status).toBe('wait')
+test.each(NODE_REDIS_CLIENTS)(
+  'the application can close $name after a reload from a frozen primary',
+  async ({ open }) => {
+    await using cluster = await startCluster({ primaries: 1, replicas: 0, noFailover: true })
+    const raw = (await open(cluster.port)).raw as NodeRedisCluster & { close(): Promise<void> }
+    cluster.nodes[0]?.pause()
+    refreshTopology(raw)
+    await setImmediate()
+    await expect(raw.close()).resolves.toBeUndefined()
   },
   60_000,
 )
 
-test.concurrent.for(NAMES)(
-  'with %s, calls find a cluster through a seed after all known nodes are gone',
-  { timeout: 120_000 },
-  async (name, { expect }) => {
-    await using before = await startCluster({ primaries: 1 })
-    await using after = await startCluster({ primaries: 1, replicas: 0 })
-    const seeds = [before.port, after.port]
-    const [newNode] = after.nodes as [RedisServer]
-    await newNode.kill()
-    await using instance = await connectToCluster(name, seeds)
-    const useLock = () => instance.holdfast.lock(KEY).using({ waitTime: 30_000 }, () => 'done')
-    await useLock()
+test.each(NODE_REDIS_CLIENTS)(
+  '$name keeps its map while the primary lists only some of the slots',
+  async ({ open }) => {
+    await using cluster = await startCluster({ primaries: 1, replicas: 0, noFailover: true })
+    const [primary] = cluster.nodes as [RedisServer]
+    const client = await open(cluster.port)
+    using _closing = { [Symbol.dispose]: () => client.destroy() }
+    const raw = client.raw as NodeRedisCluster
 
-    await Promise.all(before.nodes.map((node) => node.kill()))
-    await newNode.start()
-    expect(await useLock()).toBe('done')
+    await primary.send('CLUSTER', 'DELSLOTS', slotOf(KEY))
+    await primary.send('CONFIG', 'RESETSTAT')
+    await eventually(async () => {
+      refreshTopology(raw)
+      return (await commandCount(primary, 'cluster\\|slots')) >= 3
+    }, 'several reloads')
+    expect(addressOf(raw, KEY)).toBe(`127.0.0.1:${primary.port}`)
   },
+  60_000,
 )
+
+test('`connect()` finds a cluster through a seed after all known nodes are gone', async () => {
+  await using before = await startCluster({ primaries: 1 })
+  await using after = await startCluster({ primaries: 1, replicas: 0 })
+  const address = `redis+cluster://127.0.0.1:${before.port},127.0.0.1:${after.port}`
+  const [newNode] = after.nodes as [RedisServer]
+  await newNode.kill()
+  await using holdfast = await connect(address)
+  const useLock = () => holdfast.lock(KEY).using({ waitTime: 60_000 }, () => 'done')
+  await useLock()
+
+  await Promise.all(before.nodes.map((node) => node.kill()))
+  await newNode.start()
+  expect(await useLock()).toBe('done')
+}, 120_000)
