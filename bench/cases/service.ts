@@ -143,7 +143,7 @@ whether or not earlier ones have ended, and each is for a new user. In the last 
 
 Each figure is the difference from the same route without a lock. Latency runs from the planned arrival until the response.
 "Collision" is the median latency of the slower of two duplicates. CPU time is that of the Express processes, for each request.
-The p99 varies widely between runs. All libraries have their defaults, and the peers on Redis share the application's client.
+The p99 and the memory vary widely between runs. All libraries have their defaults, and the peers on Redis share the application's client.
 
 Each contender has its own processes, and they take 30 turns of one second at each kind of traffic. The warm-up is 30,000
 requests at full speed, and then 30 such turns. The run fails if a request fails, if a library loses a write, or if duplicates
