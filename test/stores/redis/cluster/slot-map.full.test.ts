@@ -96,7 +96,7 @@ test('`connect()` finds a cluster through a seed after all known nodes are gone'
   const [newNode] = after.nodes as [RedisServer]
   await newNode.kill()
   await using holdfast = await connect(address)
-  const useLock = () => holdfast.lock(KEY).using({ waitTime: 60_000 }, () => 'done')
+  const useLock = () => holdfast.lock(KEY).using({ waitTime: 30_000 }, () => 'done')
   await useLock()
 
   await Promise.all(before.nodes.map((node) => node.kill()))
