@@ -56,8 +56,8 @@ const NO_ASYNC_TRACE_EXPLANATION =
   'one file, its async functions are transpiled, or Node.js runs with --no-async-stack-traces'
 
 const NOT_AWAITED_ADVICE =
-  "If the call is part of the holder's work, wrap it in lease.run(). If it only inherited the context from a queue or " +
-  "timer, bind the job with AsyncResource.bind() or set nesting: 'within'"
+  "If the call is part of the holder's work, pass the lease as its within option. To keep out listeners, queues and " +
+  "timers, re-enter only with that option, instead of lease.run() or nesting: 'context'"
 
 /**
  * Schedules a warning for a call that waits for a lock from inside the callback of that lock's holder. If the

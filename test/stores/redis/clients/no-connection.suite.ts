@@ -1,5 +1,5 @@
 /**
- * When `Holdfast.connect` reaches no server, its error gives each address, the reason and advice, in the same
+ * When `connect()` reaches no server, its error gives each address, the reason and advice, in the same
  * words for every library.
  */
 import { createServer, type Server, type Socket } from 'node:net'

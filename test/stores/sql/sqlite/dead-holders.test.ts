@@ -52,7 +52,7 @@ const OUTLIVES_PROCESS = [
   ...['leaseTime', 'minHold', 'released within minHold', 'detached', 'extended', 'nested leaseTime'],
   ...['nested minHold', 'handed off to leaseTime', 'handed off to minHold', 'adopted with leaseTime'],
   ...['multi with minHold', 'multi of two types with minHold', 'multi extended', 'fixed writer that reads'],
-  ...['writer with a fixed read', 'writer extended', 'permits extended', 'Holdfast.connect', 'option off'],
+  ...['writer with a fixed read', 'writer extended', 'permits extended', 'option off'],
 ]
 /** These waiters never poll, so only noticing the holder's end can wake them. */
 const WITHOUT_POLLS = { waitTime: 600_000, pollInterval: 600_000 }
