@@ -23,12 +23,13 @@ export function ensureDependencies(folder = root) {
  * @returns {boolean}
  */
 export function ensurePackages(names) {
-  const { devDependencies } = readJson(join(root, 'package.json'))
-  if (names.every((name) => installedVersionOf(name) === devDependencies[name])) return true
+  const { packages } = readJson(join(root, 'package-lock.json'))
+  const lockedVersionOf = (/** @type {string} */ name) => packages[`node_modules/${name}`].version
+  if (names.every((name) => installedVersionOf(name) === lockedVersionOf(name))) return true
   if (existsSync(join(root, 'node_modules'))) return ensureDependencies()
   // npm installs only the part of a lock file that the package.json beside it needs.
   const folder = join(root, '.cache/partial-install')
-  const dependencies = Object.fromEntries(names.map((name) => [name, devDependencies[name]]))
+  const dependencies = Object.fromEntries(names.map((name) => [name, lockedVersionOf(name)]))
   mkdirSync(folder, { recursive: true })
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ dependencies }))
   for (const file of ['package-lock.json', '.npmrc']) copyFileSync(join(root, file), join(folder, file))

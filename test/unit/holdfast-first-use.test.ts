@@ -55,7 +55,7 @@ test('the defaults are those of connect()', async () => {
   await expect(holdfast.lock('a').using(() => new ReadableStream())).rejects.toThrow(TypeError)
 })
 
-test.each([REDIS, POSTGRES])(
+test.each([POSTGRES, 'mysql://127.0.0.1:1/app'])(
   'a missing client package for %s fails the call, and is not retried',
   async (address) => {
     const resolveFrom = join(tmpdir(), 'no-packages', 'app.js')

@@ -166,7 +166,7 @@ function isTlsParameter(name: string): boolean {
   )
 }
 
-/** Whether a TLS mode guarantees an encrypted connection with every driver. */
+/** Whether a TLS mode guarantees an encrypted connection. */
 function guaranteesEncryption(mode: TlsMode | undefined): boolean {
   return mode !== undefined && TLS_MODES.indexOf(mode) >= TLS_MODES.indexOf('on')
 }

@@ -25,7 +25,7 @@ interface LateClient {
 
 /**
  * The engine for an address. Work that ends after `close()` gets a new client, because an open one would keep the
- * process alive: not every library lets us unreference its sockets and reconnect timers.
+ * process alive: not all of its reconnect timers can be unreferenced.
  */
 export class OwnedRedisEngine extends RedisEngine {
   readonly #adapter: ClientAdapter
@@ -38,6 +38,11 @@ export class OwnedRedisEngine extends RedisEngine {
     super(adapter, options)
     this.#adapter = adapter
     this.#ownership = ownership
+  }
+
+  /** Empty, because the client is Holdfast's own dependency, whichever other version the application has loaded. */
+  override get clientPackage(): string {
+    return ''
   }
 
   stayConnectedFor(holds: () => readonly unknown[]): void {

@@ -24,7 +24,7 @@ export class PackedPackage implements Disposable {
   }
 
   /**
-   * Creates a project with Holdfast and `packages`, which maps installed names to this repository's dev
+   * Creates a project with Holdfast, its ioredis and `packages`, which maps installed names to this repository's dev
    * dependencies.
    */
   project(name: string, packages: Readonly<Record<string, string>> = {}): Project {
@@ -34,7 +34,11 @@ export class PackedPackage implements Disposable {
     const target = join(folder, 'node_modules', 'holdfast')
     // Copy the package: through a symlink, Node would resolve dependencies from the link's target.
     cpSync(join(this.#modules, 'holdfast'), target, { recursive: true })
-    for (const [as, from] of Object.entries({ '@types/node': '@types/node', ...packages })) {
+    for (const [as, from] of Object.entries({
+      '@types/node': '@types/node',
+      ioredis: 'ioredis',
+      ...packages,
+    })) {
       const link = join(folder, 'node_modules', as)
       mkdirSync(dirname(link), { recursive: true })
       symlinkSync(join(modules, from), link, 'dir')

@@ -29,7 +29,12 @@ export default function pack(project: TestProject): () => void {
     { filename: string; files: { path: string }[] },
   ]
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'consumer', private: true }))
-  npm(['install', `./${filename}`, '--offline', '--no-audit', '--no-fund'], folder)
+  // A link to this repository's ioredis satisfies the dependency without the registry.
+  const ioredis = join(project.config.root, 'node_modules/ioredis')
+  npm(
+    ['install', `./${filename}`, ioredis, '--offline', '--ignore-scripts', '--no-audit', '--no-fund'],
+    folder,
+  )
   project.provide('installation', {
     tarball: join(folder, filename),
     files: files.map(({ path }) => path),

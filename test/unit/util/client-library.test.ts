@@ -30,10 +30,7 @@ it('a client package counts as missing when Vite 7 has replaced it with an empty
   expect(undefinedIfStub({ default: {} })).toBeUndefined()
 })
 
-it.for(['ioredis', 'redis', 'pg', 'mysql2', 'postgres', 'mariadb'])(
-  'the real %s package is accepted as a client library',
-  (name) => {
-    const library: unknown = createRequire(import.meta.url)(name)
-    expect(undefinedIfStub(library)).toBe(library)
-  },
-)
+it.for(['pg', 'mysql2', 'postgres'])('the real %s package is accepted as a client library', (name) => {
+  const library: unknown = createRequire(import.meta.url)(name)
+  expect(undefinedIfStub(library)).toBe(library)
+})

@@ -178,8 +178,6 @@ it.each<readonly [string, NodeJS.ProcessEnv, RegExp]>([
   ['postgres://a/d?dbname=e', {}, /dbname is ignored by every driver except postgres.js.*after the slash/],
   ['postgres://a/d?schema=billing', {}, /schema is ignored.*table option/],
   ['postgres://a/d%2Fe', {}, /pg does not decode/],
-  ['postgres://a/d', { PGOPTIONS: '-c search_path=billing' }, /Only pg reads PGOPTIONS/],
-  ['postgres://a', { PGUSERNAME: 'me' }, /Only postgres.js reads PGUSERNAME/],
   ['mysql://a/d?table=locks', {}, /table is ignored.*--table/],
   ['mysql://a/d?socket=/tmp/s', {}, /socket is ignored.*%2F/],
   ['mysql://a/d?socketPath=/tmp/s', {}, /socketPath is ignored by every driver except mysql2/],

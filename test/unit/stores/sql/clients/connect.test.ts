@@ -1,10 +1,12 @@
 import { expect, it } from 'vitest'
 import { loadSqlDriver } from '../../../../../src/stores/sql/clients/connect.js'
 
-it('loadSqlDriver() names the driver package that is missing', async () => {
+it('loadSqlDriver() gives the command that installs a missing driver, and points to the upgrade steps', async () => {
   const loadMissing = () => Promise.resolve(undefined)
-  await expect(loadSqlDriver('postgres://x', loadMissing)).rejects.toThrow(/needs the package 'pg'/)
-  await expect(loadSqlDriver('mariadb://x', loadMissing)).rejects.toThrow(/needs the package 'mysql2'/)
+  await expect(loadSqlDriver('postgres://x', loadMissing)).rejects.toThrow(
+    /Run: npm install pg\..*postgres\.js.*upgrade steps.*CHANGELOG\.md/,
+  )
+  await expect(loadSqlDriver('mariadb://x', loadMissing)).rejects.toThrow(/Run: npm install mysql2\./)
 })
 
 it('loadSqlDriver() reports a driver package that is installed but fails to load', async () => {
