@@ -38,11 +38,6 @@ export class LeaseLossReporter {
     return this.#loss
   }
 
-  /** Whether the lease is a member of a multi-lock or red lock. */
-  get grouped(): boolean {
-    return this.#groupListener !== undefined
-  }
-
   /** Suppresses the process warning about a lost lease. Call it if the loss is reported in another way. */
   mute(): void {
     this.#isWarningMuted = true

@@ -86,7 +86,7 @@ export function warnOfForgottenLeases({ grantedAtMs, leases }: Hold, nowMs: numb
   for (const lease of leases) {
     if (!(lease instanceof HeldLease) || lease.origin === undefined || lease.running || lease.signalRead)
       continue
-    if (nowMs - lease.checkedAtMs >= FORGOTTEN_AFTER_MS)
+    if (nowMs - Math.max(lease.checkedAtMs, lease.group?.checkedAtMs ?? -Infinity) >= FORGOTTEN_AFTER_MS)
       warnOfForgottenGrant(
         { subject: `The lease of '${lease.lock}'`, displayName: lease.lock, origin: lease.origin },
         SIGNAL_ADVICE,
