@@ -1,4 +1,5 @@
 import { hostname } from 'node:os'
+import { abbreviate } from './util/abbreviate.js'
 import { describeValue } from './util/errors.js'
 import { assertString, rejectUnknownKeys } from './options/option-checks.js'
 
@@ -43,12 +44,6 @@ export type ProcessIdentity = Omit<Identity, 'client' | 'since'>
 const IDENTITY_OPTION_KEYS: ReadonlySet<string> = new Set<keyof IdentityOptions>(['name', 'version', 'host'])
 const CONTROL_CHAR = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/u
 const ALL_CONTROL_CHARS = new RegExp(CONTROL_CHAR, 'gu')
-/**
- * Names longer than this are abbreviated in messages. A single lock's name is never longer, but the combined
- * name of a multi-lock or a watch can be.
- */
-const MAX_UNABBREVIATED_LENGTH = 1_024
-const ABBREVIATED_LENGTH = 200
 
 /** Validates the `identity` option; returns undefined if disabled. @throws TypeError or RangeError */
 export function resolveIdentity(value: false | IdentityOptions | undefined): ProcessIdentity | undefined {
@@ -87,12 +82,6 @@ export function printable(text: string): string {
  */
 export function withPrintableName(message: string, name = ''): string {
   return message.split(name).join(printable(abbreviate(name)))
-}
-
-function abbreviate(name: string): string {
-  if (name.length <= MAX_UNABBREVIATED_LENGTH) return name
-  const namePrefix = name.slice(0, ABBREVIATED_LENGTH).replace(/[\uD800-\uDBFF]$/, '')
-  return `${namePrefix}… (${String(name.length)} characters)`
 }
 
 /** Formats an identity, e.g. `billing@host-3, pid 412`. */

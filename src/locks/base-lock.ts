@@ -1,3 +1,4 @@
+import { abbreviate } from '../util/abbreviate.js'
 import { WaitTimeoutError } from '../errors.js'
 import type { Lease } from '../lease/hold/lease.js'
 import { Busy } from '../lease/waiting/lock-call.js'
@@ -61,7 +62,7 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   /** Explains a common mistake in JavaScript, where the compiler cannot. The public types omit this method. */
   release(): never {
     throw new TypeError(
-      `Lock '${this.name}' has no release(): call lease.release() on the lease that acquire() returned, or use using()`,
+      `Lock '${abbreviate(this.name)}' has no release(): call lease.release() on the lease that acquire() returned, or use using()`,
     )
   }
 

@@ -1,3 +1,4 @@
+import { abbreviate } from '../util/abbreviate.js'
 import { describeValue } from '../util/errors.js'
 import { checkDuration, checkInteger, rejectUnknownKeys } from '../options/option-checks.js'
 
@@ -42,7 +43,7 @@ export function parsePermitUsingArguments<Callback, Options extends object>(
 }
 
 function describeArguments(args: readonly unknown[]): string {
-  return args.map(describeValue).join(', ')
+  return abbreviate(args.map(describeValue).join(', '))
 }
 
 /** Options of `trySet` and `trySetCount`. */

@@ -1,4 +1,5 @@
 import { types } from 'node:util'
+import { abbreviate } from './abbreviate.js'
 
 /**
  * Whether a value is an error, including one from another realm. Under Jest, the errors of Node's sockets are not
@@ -41,7 +42,9 @@ const ADDRESS_PATTERN = /:\/\/|^[^:]*:.*@|(?:password|pwd)\s*=/is
  * its password could be anywhere.
  */
 export function quoteValue(text: string): string {
-  return JSON.stringify(ADDRESS_PATTERN.test(text) ? `${/^[\w+]+:\/\//.exec(text)?.[0] ?? ''}…` : text)
+  return JSON.stringify(
+    abbreviate(ADDRESS_PATTERN.test(text) ? `${/^[\w+]+:\/\//.exec(text)?.[0] ?? ''}…` : text),
+  )
 }
 
 /** Describes a value that may be a secret, by its type alone. */
@@ -59,7 +62,7 @@ export function describeValue(value: unknown): string {
     case 'boolean':
     case 'bigint':
     case 'undefined':
-      return String(value)
+      return abbreviate(String(value))
     case 'object':
       if (isThenable(value)) return 'a promise'
       return Array.isArray(value) ? 'an array' : 'an object'

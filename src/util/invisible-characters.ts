@@ -1,4 +1,5 @@
 /** Warns of names that look the same as another name, for example because a Windows file left a carriage return. */
+import { abbreviate } from './abbreviate.js'
 import { addIfNew } from './objects.js'
 
 /** Control and format characters, line separators, and a no-break space at either end. */
@@ -18,7 +19,7 @@ export function warnOfInvisibleCharacter(name: string): void {
   const spelled = VISIBLE_NON_ASCII.test(name) ? name.replace(SPELLING_CHARACTERS, '_') : name
   if (!INVISIBLE_CHARACTER.test(spelled.replace(DELIBERATE_CHARACTERS, '')) || !addIfNew(warnedNames, name))
     return
-  const escapedName = name.replace(
+  const escapedName = abbreviate(name).replace(
     ALL_INVISIBLE_CHARACTERS,
     (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`,
   )

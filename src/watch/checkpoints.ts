@@ -1,3 +1,4 @@
+import { abbreviate } from '../util/abbreviate.js'
 import { EngineError } from '../engine/engine.js'
 import type { KeySnapshot } from '../engine/operations.js'
 import { WrongTypeError } from '../errors.js'
@@ -130,10 +131,13 @@ export class Checkpoints {
       return toObservation({ type: undefined, fingerprint: '', exact: true, ttlMs: -2 }, 0, 0)
     const [, exact, expiry, type, fingerprint] = /^([01]) (\S+) (\S+) (.*)$/s.exec(value) ?? []
     if (fingerprint === undefined)
-      throw new EngineError(`The watch of ${this.#config.displayName} has a malformed checkpoint: ${value}`, {
-        kind: 'refused',
-        outcome: 'not-applied',
-      })
+      throw new EngineError(
+        `The watch of ${this.#config.displayName} has a malformed checkpoint: ${abbreviate(value)}`,
+        {
+          kind: 'refused',
+          outcome: 'not-applied',
+        },
+      )
     const snapshot = { type, fingerprint, exact: exact === '1', ttlMs: -1 }
     if (expiry === ABSENT_MARKER) return toObservation(snapshot, 0, 0)
     const expiresAtMs = this.#runtime.clock.now() + Number(expiry) - this.#runtime.clock.wall()

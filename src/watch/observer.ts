@@ -1,3 +1,4 @@
+import { abbreviate } from '../util/abbreviate.js'
 import type { Timer } from '../util/clock.js'
 import { diagnose, warn } from '../diagnostics.js'
 import { EngineError, newDelivery, type KeyTopic, type KeyEvent } from '../engine/engine.js'
@@ -279,7 +280,7 @@ export class KeyObserver {
     diagnose(
       displayName,
       'watch-missed',
-      `The watch of ${displayName} found a change to '${printable(key)}' for which no notification arrived`,
+      `The watch of ${displayName} found a change to '${printable(abbreviate(key))}' for which no notification arrived`,
     )
   }
 
@@ -421,7 +422,7 @@ export class KeyObserver {
     if (exact || type === 'stream' || this.#sampledKeys.has(key)) return
     this.#sampledKeys.add(key)
     const { displayName, exactBytes } = this.#config
-    const samplingNotice = `'${printable(key)}' is larger than ${String(exactBytes)} bytes (exactUpTo), so only a sample of it is compared`
+    const samplingNotice = `'${printable(abbreviate(key))}' is larger than ${String(exactBytes)} bytes (exactUpTo), so only a sample of it is compared`
     diagnose(displayName, 'watch-sampled', `The watch of ${displayName}: ${samplingNotice}`)
   }
 

@@ -1,3 +1,4 @@
+import { abbreviate } from '../util/abbreviate.js'
 import { findGlobMistake } from '../util/glob.js'
 import type { ExclusiveLock } from '../locks/lock.js'
 import {
@@ -140,7 +141,7 @@ export function resolveWatchKeys(keys: WatchKeys): string | readonly string[] {
   const pattern = checkKey(keys.pattern, 'A pattern')
   const patternMistake = findGlobMistake(pattern)
   if (patternMistake !== undefined)
-    throw new RangeError(`The pattern ${JSON.stringify(pattern)} is bad: ${patternMistake}`)
+    throw new RangeError(`The pattern ${JSON.stringify(abbreviate(pattern))} is bad: ${patternMistake}`)
   return pattern
 }
 
@@ -154,7 +155,7 @@ function checkKey(value: unknown, label: unknown = 'A key'): string {
   if (value.length === 0) throw new RangeError(`${errorLabel} must not be empty`)
   if (!value.isWellFormed())
     throw new RangeError(
-      `${errorLabel} must be valid Unicode, but ${JSON.stringify(value)} has a lone surrogate`,
+      `${errorLabel} must be valid Unicode, but ${JSON.stringify(abbreviate(value))} has a lone surrogate`,
     )
   warnOfInvisibleCharacter(value)
   return value

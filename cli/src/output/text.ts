@@ -1,3 +1,5 @@
+import { abbreviate } from '../../../src/util/abbreviate.js'
+
 /** Characters that control a terminal or hide text: control codes, bidi marks, invisible characters and lone surrogates. */
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/gu
 
@@ -6,9 +8,9 @@ export function escapeUnprintable(text: string): string {
   return text.replace(UNPRINTABLE, (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`)
 }
 
-/** Escapes and quotes untrusted text for use in a message. */
+/** Abbreviates, escapes and quotes untrusted text for use in a message. */
 export function quoted(text: string): string {
-  return `'${escapeUnprintable(text)}'`
+  return `'${escapeUnprintable(abbreviate(text))}'`
 }
 
 /** Cuts a command-line argument where a password may begin: in a URL, in `NAME=value` or in `user:password@host`. */

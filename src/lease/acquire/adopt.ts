@@ -1,4 +1,5 @@
 /** Takes over a detached lock with its ticket. */
+import { abbreviate } from '../../util/abbreviate.js'
 import { EngineError } from '../../engine/engine.js'
 import type { LockTransfer } from '../../engine/operations.js'
 import { printable } from '../../identity.js'
@@ -69,16 +70,18 @@ function checkTicket(runtime: LockRuntime, ticket: Ticket, storedNameOf: (name: 
   const { engine } = runtime.commands
   const { name, displayName } = ticket.target
   const refuse = (reason: string): never => {
-    throw new TypeError(printable(`The ticket for '${displayName}' cannot be adopted here: ${reason}`))
+    throw new TypeError(
+      printable(`The ticket for '${abbreviate(displayName)}' cannot be adopted here: ${reason}`),
+    )
   }
   const storeReason = unsupportedStoreReason(engine)
   if (storeReason !== undefined) refuse(storeReason)
   if (ticket.store !== storeOf(engine))
-    refuse(`its lock is on ${ticket.store}, but this Holdfast uses ${storeOf(engine)}`)
+    refuse(`its lock is on ${abbreviate(ticket.store)}, but this Holdfast uses ${storeOf(engine)}`)
   const ownName = storedNameOf(displayName)
   if (ownName !== name)
     refuse(
-      `its lock is stored as '${name}', but this Holdfast uses '${ownName}'. Use the same keyPrefix and nameMapper`,
+      `its lock is stored as '${abbreviate(name)}', but this Holdfast uses '${abbreviate(ownName)}'. Use the same keyPrefix and nameMapper`,
     )
   return ticket
 }
