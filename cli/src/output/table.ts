@@ -1,25 +1,22 @@
-import Table from 'cli-table3'
 import pc from 'picocolors'
+import stringWidth from 'string-width'
 import { print } from './print.js'
 import { escapeUnprintable } from './text.js'
 
-/** Tables have no borders, so that text copied from the terminal contains only the cells. */
-const NO_BORDERS = Object.fromEntries(
-  [
-    ...['top', 'top-mid', 'top-left', 'top-right', 'bottom', 'bottom-mid', 'bottom-left', 'bottom-right'],
-    ...['left', 'left-mid', 'mid', 'mid-mid', 'right', 'right-mid', 'middle'],
-  ].map((borderName) => [borderName, '']),
-)
+const COLUMN_GAP = 2
 
 /** Formats aligned columns for a terminal. The cells may contain untrusted text. */
 export function formatTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  const table = new Table({
-    head: head.map((title) => pc.dim(title)),
-    chars: NO_BORDERS,
-    style: { 'padding-left': 0, 'padding-right': 2, head: [], border: [] },
-  })
-  table.push(...rows.map((cells) => cells.map(escapeUnprintable)))
-  return table.toString()
+  const lines = [
+    head.map((title) => pc.dim(title)),
+    ...rows.map((cells) => cells.map(escapeUnprintable)),
+  ].map((cells) => cells.map((text) => ({ text, width: stringWidth(text) })))
+  const widths = head.map((_, column) =>
+    lines.reduce((widest, cells) => Math.max(widest, cells[column]?.width ?? 0), 0),
+  )
+  const pad = ({ text, width }: { readonly text: string; readonly width: number }, column: number): string =>
+    text + ' '.repeat((widths[column] ?? width) - width + COLUMN_GAP)
+  return lines.map((cells) => cells.map(pad).join('').trimEnd()).join('\n')
 }
 
 /** Prints tab-separated lines, without headings. */
