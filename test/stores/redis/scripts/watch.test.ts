@@ -1,4 +1,5 @@
 /** The watch scripts, run against real values of every type. */
+import { createHash } from 'node:crypto'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import {
   watchSnapshot,
@@ -222,7 +223,52 @@ describe('the watch snapshot script', () => {
     expect(await snapshot(['a', 'b', 'c'], 65_536, 1)).toHaveLength(1)
     expect(await snapshot(['none', 'a', 'b', 'c'], 65_536, 1_500)).toHaveLength(3)
     expect(await snapshot(['a', 'b', 'c'], 65_536, 3_001)).toHaveLength(3)
-    expect(await snapshot(['a', 'b', 'c'], 10, 1)).toHaveLength(3)
+  })
+
+  const WRITE_ELEMENT = {
+    string: (key: string, element: string) => ['SET', key, element],
+    list: (key: string, element: string) => ['RPUSH', key, element],
+    zset: (key: string, element: string) => ['ZADD', key, '1', element],
+    stream: (key: string, element: string) => ['XADD', key, '*', 'field', element],
+  }
+
+  test.each([
+    ['string', 3],
+    ['list', 1],
+    ['zset', 1],
+    ['stream', 1],
+  ] as const)('counts what it reads of a sampled %s towards the byte limit', async (type, readCount) => {
+    for (const key of ['a', 'b', 'c'])
+      await fixture.raw.command(...WRITE_ELEMENT[type](key, key.repeat(100_000)))
+    expect(await snapshot(['a', 'b', 'c'], 65_536, 50_000)).toHaveLength(readCount)
+    expect(await snapshot(['a', 'b', 'c'], 65_536, 1_000)).toHaveLength(1)
+  })
+
+  test.each(['list', 'zset'] as const)(
+    'hashes only the length and both ends of a large element of a %s',
+    async (type) => {
+      const fingerprintOf = async (element: string) => {
+        await fixture.raw.command('DEL', 'k')
+        await fixture.raw.command(...WRITE_ELEMENT[type]('k', element))
+        return (await snapshot(['k']))[0]?.fingerprint
+      }
+      const half = 'x'.repeat(50_000)
+      const original = await fingerprintOf(`${half}x${half}`)
+      expect(await fingerprintOf(`${half}y${half}`)).toBe(original)
+      for (const changed of [`y${half}${half}`, `${half}${half}y`, half + half])
+        expect(await fingerprintOf(changed)).not.toBe(original)
+    },
+  )
+
+  test('keeps the fingerprints that checkpoints have stored for elements of up to `exactUpTo`', async () => {
+    const [first, last] = ['a'.repeat(65_536), 'b'.repeat(65_536)]
+    await fixture.raw.command('RPUSH', 'list', first, last)
+    await fixture.raw.command('ZADD', 'zset', '1', first, '2.5', last)
+    expect((await snapshot(['list', 'zset'], 65_536, 1e6)).map(({ fingerprint }) => fingerprint)).toEqual(
+      [`2 ${first} ${last}`, `2 ${first} 1 ${last} 2.5`].map((text) =>
+        createHash('sha1').update(text).digest('hex'),
+      ),
+    )
   })
 })
 

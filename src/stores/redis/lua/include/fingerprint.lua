@@ -15,26 +15,38 @@ local function estimateBytes(key, kind)
   return type(usage) == 'number' and usage or elementCount(key, kind) * 64
 end
 
+-- Returns the fingerprint of a whole value, and the number of bytes that it hashed.
 local function fullFingerprint(key, kind)
-  if kind == 'string' then
-    return redis.sha1hex(redis.call('get', key))
-  end
-  -- Drop the last ten bytes of the dump (RDB version and checksum), which depend on the server's version.
-  return redis.sha1hex(string.sub(redis.call('dump', key), 1, -11))
+  -- Drop the last ten bytes of a dump (RDB version and checksum), which depend on the server's version.
+  local bytes = kind == 'string' and redis.call('get', key) or string.sub(redis.call('dump', key), 1, -11)
+  return redis.sha1hex(bytes), #bytes
 end
 
--- Fingerprints a large value from its length and, where the type is ordered, its first and last elements.
-local function sampledFingerprint(key, kind)
+local function replyBytes(reply)
+  if type(reply) ~= 'table' then
+    return type(reply) == 'string' and #reply or 0
+  end
+  local total = 0
+  for _, part in ipairs(reply) do
+    total = total + replyBytes(part)
+  end
+  return total
+end
+
+-- Fingerprints a large value from its length and, where the type is ordered, its first and last elements. An element
+-- above exactBytes is sampled as a string is. Also returns the number of bytes read: Redis reads only whole elements.
+local function sampledFingerprint(key, kind, exactBytes)
   local parts = {tostring(elementCount(key, kind))}
+  local info
   if kind == 'string' then
     parts = {tostring(estimateBytes(key, kind)), redis.call('getrange', key, 0, 1023), redis.call('getrange', key, -1024, -1)}
   elseif kind == 'list' then
     parts[2], parts[3] = redis.call('lindex', key, 0), redis.call('lindex', key, -1)
   elseif kind == 'zset' then
-    local first, last = redis.call('zrange', key, 0, 0, 'withscores'), redis.call('zrange', key, -1, -1, 'withscores')
-    parts[2], parts[3] = table.concat(first, ' '), table.concat(last, ' ')
+    parts[2], parts[3] = unpack(redis.call('zrange', key, 0, 0, 'withscores'))
+    parts[4], parts[5] = unpack(redis.call('zrange', key, -1, -1, 'withscores'))
   elseif kind == 'stream' then
-    local info = redis.call('xinfo', 'stream', key)
+    info = redis.call('xinfo', 'stream', key)
     for i = 1, #info, 2 do
       if info[i] == 'last-generated-id' or info[i] == 'entries-added' or info[i] == 'max-deleted-entry-id' then
         parts[#parts + 1] = tostring(info[i + 1])
@@ -43,5 +55,11 @@ local function sampledFingerprint(key, kind)
   elseif not countCommands[kind] then
     parts[2] = tostring(estimateBytes(key, kind))
   end
-  return redis.sha1hex(table.concat(parts, ' '))
+  local readBytes = replyBytes(info or parts)
+  for i, part in ipairs(parts) do
+    if #part > math.max(exactBytes, 2048) then
+      parts[i] = #part .. ' ' .. string.sub(part, 1, 1024) .. ' ' .. string.sub(part, -1024)
+    end
+  end
+  return redis.sha1hex(table.concat(parts, ' ')), readBytes
 end

@@ -10,14 +10,16 @@ for _, key in ipairs(KEYS) do
   local kind = redis.call('type', key).ok
   local fingerprint, exact = '', '1'
   if kind ~= 'none' then
-    local size = estimateBytes(key, kind)
+    local size, readBytes = estimateBytes(key, kind), 0
     if kind ~= 'stream' and size <= exactBytes then
-      fingerprint = fullFingerprint(key, kind)
-      budgetBytes = budgetBytes - size
+      fingerprint, readBytes = fullFingerprint(key, kind)
+      -- The estimate can miss a large element, and a dump is compressed.
+      readBytes = math.max(readBytes, size)
     else
-      fingerprint = sampledFingerprint(key, kind)
+      fingerprint, readBytes = sampledFingerprint(key, kind, exactBytes)
       exact = '0'
     end
+    budgetBytes = budgetBytes - readBytes
   end
   values[#values + 1] = kind
   values[#values + 1] = fingerprint
