@@ -2,8 +2,8 @@
 
 /** The non-public members that Holdfast uses in each library. */
 export const CLIENT_INTERNALS = {
-  ioredis: ['connectionEpoch', 'createBuiltinCommand', 'condition', 'manuallyClosing', 'slots', 'stream'],
-  'node-redis': ['socketEpoch', '_slots', '_execute', '_clientId', '_keyPrefix'],
+  ioredis: ['connectionEpoch', 'createBuiltinCommand', 'condition', 'manuallyClosing', 'stream'],
+  'node-redis': ['socketEpoch', '_slots', '_clientId', '_keyPrefix'],
   'valkey-glide': ['isClosed', 'config'],
 } as const
 

@@ -22,8 +22,6 @@ export interface SlotSource {
   querySlots(): Promise<RawReply>
   /** The host to use for a node that does not report its own. */
   readonly fallbackHost: string
-  /** Maps an address that a node announces to the one that the client connects to, for example behind NAT. */
-  readonly mapAddress?: ((address: string) => string) | undefined
 }
 
 /** Caches which primary serves each slot, for cluster clients that do not expose their own slot map. */
@@ -75,22 +73,19 @@ export class SlotMap implements PrimaryLocator {
   }
 
   async #fetch(): Promise<void> {
-    const ranges = parseSlotRanges(await this.#source.querySlots(), this.#source)
+    const ranges = parseSlotRanges(await this.#source.querySlots(), this.#source.fallbackHost)
     if (ranges.length > 0) this.#ranges = ranges
   }
 }
 
 /** Decodes a reply to CLUSTER SLOTS. */
-export function parseSlotRanges(
-  reply: RawReply,
-  { fallbackHost, mapAddress }: Omit<SlotSource, 'querySlots'>,
-): SlotRange[] {
+export function parseSlotRanges(reply: RawReply, fallbackHost: string): SlotRange[] {
   return listOf(reply).map((entry) => {
     const [from, to, primary] = listOf(entry)
     const [name, port] = listOf(primary)
     const hasHostName = typeof name === 'string' && name !== '' && name !== '?'
     const address = `${hasHostName ? name : fallbackHost}:${String(port)}`
-    return { from: Number(from), to: Number(to), address: mapAddress?.(address) ?? address }
+    return { from: Number(from), to: Number(to), address }
   })
 }
 
