@@ -23,11 +23,6 @@ export const BINDINGS = {
       full: ['ioredis6', 'node-redis6'],
       deep: ['glide', ...inMatrixRun('ioredis5', 'node-redis5')],
     },
-    'no-connection': {
-      integration: ['ioredis6'],
-      full: ['node-redis6', 'glide'],
-      deep: ['ioredis5', 'node-redis5'],
-    },
     // The integration tests cover waiters for a plain lock, the full run all other waiters.
     starvation: { integration: ['ioredis6'], full: ['ioredis6'] },
     'slow-replies': { full: ['ioredis6'], deep: ['ioredis6'] },

@@ -21,8 +21,6 @@ export type SqlDeployment = ServerDeployment | AddressDeployment
 
 interface AddressDeployment {
   readonly url: string
-  /** Selects the client library. */
-  readonly resolveFrom?: string
   openDriver(): Promise<EngineDriver>
 }
 
@@ -41,11 +39,7 @@ export async function sqlEnvironment(deployment: SqlDeployment): Promise<Environ
   const env: Environment = {
     server: undefined,
     holdfast: async (options) => {
-      if ('url' in deployment)
-        return closeAfterTest(
-          env,
-          await connect(deployment.url, { resolveFrom: deployment.resolveFrom, ...options }),
-        )
+      if ('url' in deployment) return closeAfterTest(env, await connect(deployment.url, options))
       const { pool, end } = deployment.openPool()
       addCleanup(async () => {
         await end()

@@ -26,12 +26,3 @@ export async function makeCertificateFiles(): Promise<CertificateFiles> {
     for (const path of [dir, ...Object.values(paths)]) chownSync(path, SERVER_USER, SERVER_USER)
   return { ...paths, pem, [Symbol.dispose]: () => rmSync(dir, { recursive: true }) }
 }
-
-/**
- * Returns a package loader that finds only this client library. `ioredis5` is loaded under the name
- * `ioredis`.
- */
-export function onlyInstalled(library: string) {
-  return async (name: string): Promise<unknown> =>
-    name === library.replace(/5$/, '') ? ((await import(library)) as unknown) : undefined
-}

@@ -9,17 +9,9 @@ import { startRedis, type RedisServer } from '../../support/server.js'
 import { PackedPackage, root } from './consumer.js'
 import { run } from './run.js'
 
-const SCHEMES = {
-  ioredis: 'redis',
-  redis: 'redis',
-  '@valkey/valkey-glide': 'redis',
-  iovalkey: 'redis',
-  '@redis/client': 'redis',
-  pg: 'postgres',
-  postgres: 'postgres',
-  mysql2: 'mysql',
-  mariadb: 'mysql',
-}
+const SCHEMES = { ioredis: 'redis', pg: 'postgres', mysql2: 'mysql' }
+const OWN_CLIENTS = ['redis', '@valkey/valkey-glide', 'iovalkey', '@redis/client']
+const CLIENTS = ['libsql', ...Object.keys(SCHEMES), ...OWN_CLIENTS]
 
 const require = createRequire(import.meta.url)
 const TIMEOUT_MS = 60_000
@@ -75,7 +67,7 @@ interface Report {
 }
 
 /** Vitest leaves packages to Node's own loader, which other tests cover, so one client is enough. */
-const VITEST_CLIENTS = IS_FULL_MATRIX ? ['libsql', ...Object.keys(SCHEMES)] : ['ioredis']
+const VITEST_CLIENTS = IS_FULL_MATRIX ? CLIENTS : ['ioredis']
 
 let packed: PackedPackage
 let server: RedisServer
@@ -110,6 +102,7 @@ beforeAll(async () => {
         : { bad: `${scheme}://app@${unused}/app`, cause: 'ECONNREFUSED' }
     addProject(client, 'client.cjs', addresses)
   }
+  for (const library of OWN_CLIENTS) addProject(library, 'own-client.cjs', { library, url: server.url })
 }, 180_000)
 
 afterAll(async () => {
@@ -127,7 +120,7 @@ test.for(Object.entries(RUNNERS))("users' tests pass in %s", { timeout: 600_000 
     return failed.map(({ title, failureMessages }) => `${name}: ${title}: ${failureMessages.join('\n')}`)
   })
   expect(failures).toEqual([])
-  const clientCount = file === RUNNERS.Vitest.file ? VITEST_CLIENTS.length : Object.keys(SCHEMES).length + 1
+  const clientCount = file === RUNNERS.Vitest.file ? VITEST_CLIENTS.length : CLIENTS.length
   expect(testResults).toHaveLength(clientCount + 1)
   expect(status, stderr).toBe(0)
 })

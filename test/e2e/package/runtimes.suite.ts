@@ -13,16 +13,12 @@ const STEPS = ['exclusion', 'nesting', 'renewal', 'loss', 'singleFlight']
 const OFFLINE = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
 
 /** Declares the smoke test. `args` precede the program's name. */
-export function smokeTest(
-  runtime: 'bun' | 'deno',
-  args: readonly string[],
-  { client, host } = { client: 'ioredis', host: '127.0.0.1' },
-): void {
-  test(`on ${runtime} with ${client} and ${host}, the package works without warnings, and the process exits by itself`, async () => {
+export function smokeTest(runtime: 'bun' | 'deno', args: readonly string[], host = '127.0.0.1'): void {
+  test(`on ${runtime} with ${host}, the package works without warnings, and the process exits by itself`, async () => {
     const executable = await ensureRuntime(runtime)
     await using server = await startRedis()
     using packed = new PackedPackage()
-    const project = packed.project(runtime, { [client]: client })
+    const project = packed.project(runtime)
     project.write('smoke.mjs', readFileSync(new URL('runtime-smoke.mjs', import.meta.url), 'utf8'))
     const addresses = [
       'memory:smoke',

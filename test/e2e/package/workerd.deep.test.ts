@@ -44,7 +44,7 @@ test.for(DATES)('a Worker dated %s takes locks on Redis, and close() releases th
   const executable = await ensureRuntime('workerd')
   await using server = await startRedis()
   using packed = new PackedPackage()
-  const project = packed.project('workerd', { ioredis: 'ioredis' })
+  const project = packed.project('workerd')
   project.write('worker.mjs', WORKER)
   project.write('config.capnp', configFor(server.url, date))
   await build({

@@ -1,23 +1,36 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { createHoldfast, type Holdfast } from '../../../src/index.js'
 import { expectToOutlast, PATIENT } from '../../contract/refusals.js'
 import { LastErrorTracker } from '../../../src/stores/redis/clients/shared/last-error.js'
 import '../../support/glide.js'
 import { RespConnection } from '../../support/resp-connection.js'
 import { startRedis } from '../../support/server.js'
-import { connectWith, GLIDE } from './clients/connect-with.js'
+import { connectForTest } from './clients/connect-with.js'
+import { GLIDE, openClient } from './clients/open-client.js'
+
+/** Connects by address with ioredis, and passes a client of any other library. */
+async function open(library: string, url: string): Promise<Holdfast> {
+  if (library === 'ioredis') return connectForTest(url, PATIENT)
+  const opened = await openClient(library, url)
+  onTestFinished(() => opened.close())
+  const holdfast = createHoldfast(opened.client, { identity: false, ...PATIENT })
+  await holdfast.lock('served').isLocked()
+  return holdfast
+}
 
 describe('a Redis server that has served an instance', () => {
   test.each([
     ['ioredis', 'requirepass', 'rotated', 'secret', /WRONGPASS|NOAUTH/],
     ['redis', 'requirepass', 'rotated', 'secret', /WRONGPASS|NOAUTH/],
     [GLIDE, 'requirepass', 'rotated', 'secret', /WRONGPASS|NOAUTH/],
+    ['ioredis', 'maxclients', '1', '100', /max number of clients/],
     ['redis', 'maxclients', '1', '100', /max number of clients/],
   ])('causes an outage for %s while its %s is %s', async (...row) => {
     const [library, setting, refusing, accepting, reason] = row
     await using server = await startRedis({ access: { password: 'secret' } })
     await using admin = await RespConnection.open(server.port)
     await admin.send('AUTH', 'secret')
-    await using holdfast = await connectWith(library, server.url, PATIENT)
+    await using holdfast = await open(library, server.url)
     await expectToOutlast(holdfast, 'refused', {
       begin: async () => {
         await admin.send('CONFIG', 'SET', setting, refusing)

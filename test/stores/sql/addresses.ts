@@ -1,9 +1,8 @@
-/** Helpers that open a database URL with a given driver, using the current code or release c80bc81. */
+/** Helpers that open a database URL, using the current code or release c80bc81. */
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { openSql } from '../../support/databases/open-sql.js'
 import { ensureRelease } from '../../../tools/test/release.mjs'
-import { onlyInstalled } from '../../support/addresses.js'
 
 const TIMEOUT_MS = 20_000
 
@@ -13,8 +12,8 @@ export async function releasedOpenSql(): Promise<typeof openSql> {
 }
 
 /** Runs a query at `url` and returns the first row, with its columns joined by spaces. */
-export async function rowAt(url: string, { library, sql, open = openSql }: RowQuery): Promise<string> {
-  const driver = await open(url, TIMEOUT_MS, onlyInstalled(library))
+export async function rowAt(url: string, { sql, open = openSql }: RowQuery): Promise<string> {
+  const driver = await open(url, TIMEOUT_MS)
   const connection = await driver.connect()
   try {
     return ((await connection.run(sql, [])).rows[0] ?? []).map(String).join(' ')
@@ -24,7 +23,6 @@ export async function rowAt(url: string, { library, sql, open = openSql }: RowQu
 }
 
 interface RowQuery {
-  readonly library: string
   readonly sql: string
   readonly open?: typeof openSql
 }
@@ -33,10 +31,10 @@ interface RowQuery {
  * Expects the connection to be refused. Refusals are retried until the timeout, so it starts short and grows on a
  * busy machine.
  */
-export async function expectRefusal(url: string, library: string, reason: RegExp): Promise<void> {
+export async function expectRefusal(url: string, reason: RegExp): Promise<void> {
   let outcome = ''
   for (const timeoutMs of [200, 2_000, 10_000]) {
-    outcome = await openSql(url, timeoutMs, onlyInstalled(library)).then(() => 'connected', String)
+    outcome = await openSql(url, timeoutMs).then(() => 'connected', String)
     if (outcome === 'connected' || reason.test(outcome)) break
   }
   expect(outcome, url).toMatch(reason)

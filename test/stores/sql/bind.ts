@@ -1,4 +1,5 @@
 /** Declares the SQL entries of test/contract/bindings.ts. */
+import postgres from 'postgres'
 import { describe } from 'vitest'
 import { loadSqlDriver } from '../../../src/stores/sql/clients/connect.js'
 import type { Binders, Run } from '../../contract/bindings.js'
@@ -24,7 +25,7 @@ import { MYSQL_CLIENTS, POSTGRES_CLIENTS } from '../../support/databases/clients
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { describeServer } from '../../support/databases/server.suite.js'
 import { deadConnectionTests } from '../../support/databases/dead-connection.suite.js'
-import { IS_FULL_MATRIX, OTHER_CLIENTS } from '../../support/matrix.js'
+import { IS_FULL_MATRIX } from '../../support/matrix.js'
 import { batchesOn } from './batches.suite.js'
 import { confirmSuite } from './confirm.suite.js'
 import { costsOn } from './costs.suite.js'
@@ -80,14 +81,11 @@ export const BINDERS: Binders<'sql'> = {
   // Only `npm run test:clients` runs this.
   'each-client': (db) => {
     const server = startForSuite(fastServer(db))
-    describe.each(db === 'postgres' ? ['pg', 'postgres'] : ['mysql2', 'mariadb'])('over %s', (library) => {
-      // No other client is installed beside this one.
-      const resolveFrom = String(OTHER_CLIENTS[library])
-      const deployment = () => ({
-        url: server().url,
-        resolveFrom,
-        openDriver: () => loadSqlDriver(server().url),
-      })
+    describe.each(db === 'postgres' ? ['pg', 'postgres'] : ['mysql2'])('over %s', (library) => {
+      const deployment = () =>
+        library === 'postgres'
+          ? { openPool: () => ({ pool: postgres(server().url), end: () => undefined }) }
+          : { url: server().url, openDriver: () => loadSqlDriver(server().url) }
       declareSqlContracts(deployment, {
         time: 'real',
         timedTests: false,

@@ -179,7 +179,7 @@ export function costsOn(brand: DatabaseProfile): void {
     await Promise.all(leases.map((lease) => lease.release()))
   })
 
-  promotionTests(isPostgres ? ['pg', 'postgres'] : ['mysql2', 'mariadb'], () => fixture.server.url)
+  promotionTests(isPostgres ? ['pg', 'postgres'] : ['mysql2'], () => fixture.server.url)
 }
 
 function countingDriver(pool: object, onSend: (text: string) => void): SqlDriver {

@@ -3,7 +3,7 @@ import mysqlPromised from 'mysql2/promise'
 import { openSql } from '../../support/databases/open-sql.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
-import type { DatabaseProfile, UserClient } from './connections.suite.js'
+import type { DatabaseProfile } from './connections.suite.js'
 
 const TIMEOUT_MS = 5_000
 
@@ -23,14 +23,6 @@ const UNUSUAL_OPTIONS: PoolOptions = {
   nestTables: true,
   typeCast: () => 'cast',
   charset: 'latin1',
-}
-
-async function byAddress(url: string, library: string): Promise<UserClient> {
-  const find = (name: string) => (name === library ? import(library) : Promise.resolve(undefined))
-  return {
-    driver: await openSql(withPublicKeyRetrieval(url), TIMEOUT_MS, find),
-    end: () => Promise.resolve(),
-  }
 }
 
 /** Allows public key retrieval. Without TLS, MySQL needs it to authenticate a user whose password it has not cached. */
@@ -59,8 +51,10 @@ export const MYSQL: Omit<DatabaseProfile, 'start'> = {
         },
       }
     },
-    'a URL and mysql2': (url) => byAddress(url, 'mysql2'),
-    'a URL and mariadb': (url) => byAddress(url, 'mariadb'),
+    'a URL and mysql2': async (url) => ({
+      driver: await openSql(withPublicKeyRetrieval(url), TIMEOUT_MS),
+      end: () => Promise.resolve(),
+    }),
   },
   openOtherClient: async (url) => {
     const connection = await mysqlPromised.createConnection(withPublicKeyRetrieval(url))

@@ -53,6 +53,6 @@ export function mysqlSessionTests(server: () => DatabaseServer, defaults: readon
       await admin.query('SET GLOBAL init_connect = ?', [assignment])
       return defaultUrl().replace('//holdfast:', '//plain:')
     }
-    sessionTests({ libraries: ['mysql2', 'mariadb'], defaults, applyDefault, defaultUrl })
+    sessionTests({ libraries: ['mysql2'], defaults, applyDefault, defaultUrl })
   })
 }

@@ -1,22 +1,12 @@
 /** Prints how many bytes each free lock adds to V8's old generation. Takes a client library and an address. */
-import { createRequire } from 'node:module'
 import { GCProfiler, type GCProfilerResult } from 'node:v8'
+import postgres from 'postgres'
 import { createHoldfast } from '../../../src/index.js'
-import { PreparedBackend } from '../../../src/engine/backend.js'
-import { createSqlBackend } from '../../../src/stores/sql/backend.js'
-import { loadSqlDriver } from '../../../src/stores/sql/clients/connect.js'
 
 const CALLERS = 16
 const LOCKS_PER_ROUND = 2_000
 const [library, url = ''] = process.argv.slice(2)
-const holdfast = createHoldfast(library === 'sqlite' ? url : await openBackend(), { commandTimeout: 30_000 })
-
-async function openBackend() {
-  const load = (name: string) =>
-    Promise.resolve<unknown>(name === library ? createRequire(import.meta.url)(name) : undefined)
-  const driver = await loadSqlDriver(url, load)
-  return new PreparedBackend((settings) => createSqlBackend(driver, settings, true))
-}
+const holdfast = createHoldfast(library === 'postgres' ? postgres(url) : url, { commandTimeout: 30_000 })
 
 const oldBytesOf = ({ heapSpaceStatistics }: GCProfilerResult['statistics'][number]['afterGC']) =>
   heapSpaceStatistics.find(({ spaceName }) => spaceName === 'old_space')?.spaceUsedSize ?? NaN

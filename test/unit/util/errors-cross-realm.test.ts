@@ -11,5 +11,7 @@ test('a database connection error keeps its reason when it was created in anothe
 })
 
 test('an error from loading a client library keeps its message when it was created in another JavaScript realm', () => {
-  expect(createLoadError('pg', crossRealmError).message).toMatch(/cannot load it: connect ECONNREFUSED$/)
+  expect(createLoadError('pg', crossRealmError).message).toMatch(
+    /cannot load the package 'pg': connect ECONNREFUSED$/,
+  )
 })

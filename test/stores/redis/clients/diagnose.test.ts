@@ -1,10 +1,9 @@
 import dns from 'node:dns'
 import { once } from 'node:events'
 import { createServer, type AddressInfo } from 'node:net'
-import nodeTls from 'node:tls'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { parseAddressOf } from '../../../../src/stores/address/address.js'
-import { addressToProbe, diagnoseConnection } from '../../../../src/stores/redis/clients/diagnose.js'
+import { diagnoseConnection } from '../../../../src/stores/redis/clients/diagnose.js'
 import { makeCertificates } from '../../../support/access.js'
 import { startRedis } from '../../../support/server.js'
 
@@ -38,15 +37,8 @@ test('a probe resolves the host to the IP version of the address', async () => {
 test('a probe does not blame a certificate whose CA only the client library may have', async () => {
   const tls = await makeCertificates()
   await using server = await startRedis({ access: { tls } })
-  // A test cannot add a CA to the system.
-  const original: unknown = Reflect.get(nodeTls, 'getCACertificates')
-  Reflect.set(nodeTls, 'getCACertificates', (type: string) => (type === 'system' ? [tls.ca] : []))
-  onTestFinished(() => void Reflect.set(nodeTls, 'getCACertificates', original))
-  const diagnose = (library: string, query = '') =>
-    diagnoseConnection(
-      addressToProbe(parseAddressOf(`rediss://127.0.0.1:${server.port}${query}`, 'redis'), library),
-    )
-  expect(await diagnose('ioredis')).toMatch(/certificate/)
-  expect(await diagnose('ioredis', '?tls=RedisCloudFixed')).toBeUndefined()
-  expect(await diagnose('@valkey/valkey-glide')).toBeUndefined()
+  const diagnose = (query: string) =>
+    diagnoseConnection(parseAddressOf(`rediss://127.0.0.1:${server.port}${query}`, 'redis'))
+  expect(await diagnose('')).toMatch(/certificate/)
+  expect(await diagnose('?tls=RedisCloudFixed')).toBeUndefined()
 })

@@ -7,15 +7,12 @@ import { TS_LOADER } from '../../../support/ts-loader.js'
 
 const PROGRAM = join(import.meta.dirname, 'failed-connect.program.ts')
 
-it.concurrent.each(['ioredis', 'redis', 'redis5'])(
-  'a process exits by itself after %s has failed to connect to servers that never reply',
-  async (library) => {
-    await using first = await startRedis()
-    await using second = await startRedis()
-    first.pause()
-    second.pause()
-    const args = ['--import', TS_LOADER, PROGRAM, library, String(first.port), String(second.port)]
-    const { stderr } = await promisify(execFile)(process.execPath, args, { timeout: 25_000 })
-    expect(stderr).toBe('rejected,rejected,rejected\n')
-  },
-)
+it('a process exits by itself after it has failed to connect to servers that never reply', async () => {
+  await using first = await startRedis()
+  await using second = await startRedis()
+  first.pause()
+  second.pause()
+  const args = ['--import', TS_LOADER, PROGRAM, String(first.port), String(second.port)]
+  const { stderr } = await promisify(execFile)(process.execPath, args, { timeout: 25_000 })
+  expect(stderr).toBe('rejected,rejected,rejected\n')
+})

@@ -1,14 +1,14 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { startProxy } from '../../../support/proxy.js'
 import { startRedis } from '../../../support/server.js'
-import { connectWith } from './connect-with.js'
+import { connectForTest } from './connect-with.js'
 
 test("a dead link is replaced after the application's tests have used fake timers", async () => {
   await using server = await startRedis()
   using proxy = await startProxy({ port: server.port })
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   onTestFinished(() => void vi.useRealTimers())
-  await using holdfast = await connectWith('ioredis', proxy.url, { commandTimeout: 20_000 })
+  await using holdfast = await connectForTest(proxy.url, { commandTimeout: 20_000 })
   const lock = holdfast.lock('job')
   await lock.isLocked()
   vi.useRealTimers()

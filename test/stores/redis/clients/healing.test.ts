@@ -8,7 +8,7 @@ import { currentSimulation } from '../../../sim/core/simulation.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis } from '../../../support/server.js'
-import { connectWith, openConnections, silence, SIMULATED_LIBRARIES } from './connect-with.js'
+import { connectForTest, openConnections, silence } from './connect-with.js'
 
 const server = startForSuite(startRedis)
 simulateRedis(() => ({ primaries: [server()] }))
@@ -19,9 +19,9 @@ async function openProxy(): Promise<Proxy> {
   return proxy
 }
 
-describe.each(SIMULATED_LIBRARIES)('a client from connect() with %s', (library) => {
+describe('a client from connect()', () => {
   test('serves the first call each time that its idle link has been dropped', async () => {
-    const holdfast = await connectWith(library, server().url, { commandTimeout: 20_000 })
+    const holdfast = await connectForTest(server().url, { commandTimeout: 20_000 })
     const lock = holdfast.lock('job')
     await lock.using(() => undefined)
     const diagnoses = collectEvents('holdfast:diagnosis', '')
@@ -41,7 +41,7 @@ describe.each(SIMULATED_LIBRARIES)('a client from connect() with %s', (library) 
   ])('says why it was not replaced: %s', async (reason, command) => {
     await using own = await startRedis()
     await own.send('ACL', 'SETUSER', 'app', 'on', '>old-secret', '~*', '&*', '+@all')
-    const lock = (await connectWith(library, `redis://app:old-secret@127.0.0.1:${own.port}`)).lock('job')
+    const lock = (await connectForTest(`redis://app:old-secret@127.0.0.1:${own.port}`)).lock('job')
     await lock.using(() => undefined)
     silence(openConnections())
     await own.send(...command)
@@ -54,9 +54,9 @@ describe.each(SIMULATED_LIBRARIES)('a client from connect() with %s', (library) 
 
   test('keeps its leases, and wakes its waiters by message, after all links have died', async () => {
     const holder = currentSimulation().spawn('holder')
-    const other = await holder.run(() => connectWith(library, server().url))
+    const other = await holder.run(() => connectForTest(server().url))
     const awaited = await holder.run(() => other.lock('awaited').acquire())
-    const holdfast = await connectWith(library, server().url)
+    const holdfast = await connectForTest(server().url)
     const held = await holdfast.lock('held').acquire()
     const waiting = holdfast.lock('awaited').acquire({ pollInterval: 25_000 })
     await sleep(100)
@@ -69,9 +69,9 @@ describe.each(SIMULATED_LIBRARIES)('a client from connect() with %s', (library) 
   })
 
   test('serves a waiter after only the idle link for messages has been dropped', async () => {
-    const lock = (await connectWith(library, server().url)).lock('job')
+    const lock = (await connectForTest(server().url)).lock('job')
     const holder = currentSimulation().spawn('holder')
-    const other = await holder.run(() => connectWith(library, server().url))
+    const other = await holder.run(() => connectForTest(server().url))
     const waitForOtherHolder = async () => {
       const lease = await holder.run(() => other.lock('job').acquire())
       const call = lock.using({ waitTime: 5_000 }, () => 'ran')
@@ -87,7 +87,7 @@ describe.each(SIMULATED_LIBRARIES)('a client from connect() with %s', (library) 
 
   test('recovers if the link dies during the handshake after a reset', async () => {
     const proxy = await openProxy()
-    const lock = (await connectWith(library, proxy.url)).lock('job')
+    const lock = (await connectForTest(proxy.url)).lock('job')
     proxy.blackHole()
     proxy.cutAll()
     await eventually(() => proxy.accepted === 2, 'the client has reconnected')
@@ -100,7 +100,7 @@ describe.each(SIMULATED_LIBRARIES)('a client from connect() with %s', (library) 
     [12_000, 60_000],
   ])('stays on its connection if every reply takes %i ms', async (delayMs, commandTimeout) => {
     const proxy = await openProxy()
-    const lock = (await connectWith(library, proxy.url, { commandTimeout })).lock('job')
+    const lock = (await connectForTest(proxy.url, { commandTimeout })).lock('job')
     await lock.using(() => undefined)
     proxy.delayReplies(delayMs)
     for (let round = 0; round < 2; round++) await lock.using(() => undefined)
@@ -114,7 +114,7 @@ describe.each(SIMULATED_LIBRARIES)('a client from connect() with %s', (library) 
   })
 
   test('applies a command once, although the old link delivers it after the retry', async () => {
-    const holdfast = await connectWith(library, server().url)
+    const holdfast = await connectForTest(server().url)
     const [lock, semaphore] = [holdfast.lock('job'), holdfast.semaphore('pool', { permits: 3 })]
     const latch = holdfast.countDownLatch('latch')
     const work = () =>
@@ -134,7 +134,7 @@ describe.each(SIMULATED_LIBRARIES)('a client from connect() with %s', (library) 
 
 test('a call succeeds if only its script is slow, on new connections too', async () => {
   const proxy = await openProxy()
-  const lock = (await connectWith('ioredis', proxy.url)).lock('job')
+  const lock = (await connectForTest(proxy.url)).lock('job')
   await lock.using(() => undefined)
   proxy.delayReplies(2_500, 'EVALSHA')
   for (let round = 0; round < 10; round++) await lock.using({ waitTime: 10_000 }, () => undefined)
@@ -143,7 +143,7 @@ test('a call succeeds if only its script is slow, on new connections too', async
 
 test('a grant whose reply was lost is undone if the server refuses the resent acquire', async () => {
   const proxy = await openProxy()
-  const lock = (await connectWith('redis', proxy.url)).lock('job')
+  const lock = (await connectForTest(proxy.url)).lock('job')
   await lock.using(() => undefined)
   proxy.loseReplies((reply) => reply.connection === 1)
   const failure = lock.tryAcquire().catch((error: unknown) => error)
@@ -161,7 +161,7 @@ test('a grant whose reply was lost is undone if the server refuses the resent ac
 })
 
 test('the client is kept while the server pauses writes', async () => {
-  const lock = (await connectWith('ioredis', server().url)).lock('job')
+  const lock = (await connectForTest(server().url)).lock('job')
   await lock.using(() => undefined)
   const [link] = openConnections()
   await server().send('CLIENT', 'PAUSE', 2_500, 'WRITE')
@@ -173,7 +173,7 @@ test('the client is kept while the server pauses writes', async () => {
 
 test('close() ends an attempt to connect a second client', async () => {
   const proxy = await openProxy()
-  const holdfast = await connectWith('redis', proxy.url)
+  const holdfast = await connectForTest(proxy.url)
   proxy.blackHole()
   holdfast
     .lock('job')

@@ -22,14 +22,14 @@ test('every kind of work keeps the process alive, and the idle instance lets it 
     'observer',
     'unreferencedWatch',
   ]
-  await expectToEndAfter({ library: 'ioredis', url: proxy.url, steps })
+  await expectToEndAfter({ url: proxy.url, steps })
 }, 120_000)
 
 test('the process stays alive while a release is retried in the background', async () => {
   await using server = await startRedis()
   const requireReplicas = (count: number) => server.send('CONFIG', 'SET', 'min-replicas-to-write', count)
   let outage: Promise<unknown> | undefined
-  await expectToEndAfter({ library: 'ioredis', url: server.url, steps: ['release'] }, async () => {
+  await expectToEndAfter({ url: server.url, steps: ['release'] }, async () => {
     await requireReplicas(1)
     outage = sleep(3_000).then(() => requireReplicas(0))
   })
@@ -37,10 +37,10 @@ test('the process stays alive while a release is retried in the background', asy
   expect(await server.send('EXISTS', 'release')).toBe(0)
 }, 120_000)
 
-test('the process ends after node-redis has reconnected', async () => {
+test('the process ends after ioredis has reconnected', async () => {
   await using server = await startRedis()
   using proxy = await startProxy({ port: server.port })
-  await expectToEndAfter({ library: 'redis', url: proxy.url, steps: ['lease', 'input'] }, async () => {
+  await expectToEndAfter({ url: proxy.url, steps: ['lease', 'input'] }, async () => {
     proxy.cutAll()
     await eventually(() => proxy.connections === 1, 'the client has reconnected')
   })
@@ -48,7 +48,5 @@ test('the process ends after node-redis has reconnected', async () => {
 
 test('the process ends while ioredis tries to reconnect', async () => {
   await using server = await startRedis()
-  await expectToEndAfter({ library: 'ioredis', url: server.url, steps: ['lease', 'input'] }, () =>
-    server.kill(),
-  )
+  await expectToEndAfter({ url: server.url, steps: ['lease', 'input'] }, () => server.kill())
 }, 120_000)

@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict'
 import { connect, createHoldfast } from '../../../../src/index.js'
 
-const [url = '', resolveFrom = '', ...names] = process.argv.slice(2)
+const [url = '', ...names] = process.argv.slice(2)
 const options = {
-  resolveFrom,
   keyPrefix: `${process.pid}:`,
   commandTimeout: 20_000,
   unavailableAfter: 40_000,

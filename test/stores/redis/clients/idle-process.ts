@@ -3,9 +3,7 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, onTestFinished } from 'vitest'
-import { removeGlideSocket } from '../../../support/glide-socket.js'
 import { TS_LOADER } from '../../../support/ts-loader.js'
-import { applicationWith } from './connect-with.js'
 
 const PROGRAM = fileURLToPath(new URL('idle-process.program.ts', import.meta.url))
 
@@ -14,16 +12,13 @@ const PROGRAM = fileURLToPath(new URL('idle-process.program.ts', import.meta.url
  * the step `input` waits for it.
  */
 export async function expectToEndAfter(
-  { library, url, steps }: { library: string; url: string; steps: readonly string[] },
+  { url, steps }: { url: string; steps: readonly string[] },
   whileIdle?: () => Promise<void>,
 ): Promise<void> {
-  const args = ['--import', TS_LOADER, '--no-warnings', PROGRAM, url, applicationWith(library), ...steps]
+  const args = ['--import', TS_LOADER, '--no-warnings', PROGRAM, url, ...steps]
   const ended = promisify(execFile)(process.execPath, args, { timeout: 100_000 })
   const { child } = ended
-  onTestFinished(() => {
-    child.kill()
-    if (child.pid !== undefined) removeGlideSocket(child.pid)
-  })
+  onTestFinished(() => void child.kill())
   await Promise.race([new Promise((resolve) => child.stdout?.once('data', resolve)), ended])
   await whileIdle?.()
   child.stdin?.end()

@@ -7,9 +7,8 @@ import { Redis } from 'ioredis5'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { createHoldfast } from '../../../../src/index.js'
 import { startForSuite } from '../../../contract/servers.js'
-import '../../../support/glide.js'
 import { startRedis } from '../../../support/server.js'
-import { connectWith, GLIDE } from './connect-with.js'
+import { connectForTest } from './connect-with.js'
 
 const server = startForSuite(() => startRedis({ access: { password: 'a b' } }))
 
@@ -30,14 +29,14 @@ async function portWithoutHello(): Promise<number> {
   return (relay.address() as AddressInfo).port
 }
 
-describe.each(['ioredis', 'redis', GLIDE])('a server that answers HELLO with NOAUTH, and %s', (library) => {
+describe('a server that answers HELLO with NOAUTH', () => {
   test('connect() logs in with AUTH', async () => {
-    const holdfast = await connectWith(library, `redis://:a%20b@127.0.0.1:${await portWithoutHello()}`)
-    expect(await holdfast.lock(library).using(() => 'ran')).toBe('ran')
+    const holdfast = await connectForTest(`redis://:a%20b@127.0.0.1:${await portWithoutHello()}`)
+    expect(await holdfast.lock('job').using(() => 'ran')).toBe('ran')
   })
 
   test('connect() rejects at once if the password is wrong', async () => {
-    const connecting = connectWith(library, `redis://:wrong@127.0.0.1:${await portWithoutHello()}`, {
+    const connecting = connectForTest(`redis://:wrong@127.0.0.1:${await portWithoutHello()}`, {
       unavailableAfter: 3_600_000,
     })
     await expect(connecting).rejects.toThrow(/WRONGPASS/)
@@ -61,18 +60,18 @@ test("the error of a user's own ioredis 5 client does not contain its refused pa
 
 test('a + in ?password= is a space, and a refusal says so', async () => {
   const url = `redis://127.0.0.1:${server().port}`
-  await connectWith('ioredis', `${url}?password=a+b`)
-  await expect(connectWith('ioredis', `${url}?password=c+d`)).rejects.toThrow(
+  await connectForTest(`${url}?password=a+b`)
+  await expect(connectForTest(`${url}?password=c+d`)).rejects.toThrow(
     /WRONGPASS.*A \+ in the parameter password is read as a space: write %2B/,
   )
-  await expect(connectWith('ioredis', `${url}?password=c%2Bd`)).rejects.toThrow(/user and password\)$/)
+  await expect(connectForTest(`${url}?password=c%2Bd`)).rejects.toThrow(/user and password\)$/)
 })
 
 test('a client key that cannot be decrypted gets the same hint for ?sslpassword=', async () => {
   const { privateKey } = generateKeyPairSync('ed25519')
   const key = privateKey.export({ type: 'pkcs8', format: 'pem', cipher: 'aes-128-cbc', passphrase: 'a+b' })
   const url = `rediss://127.0.0.1:${server().port}?tls=${encodeURIComponent(JSON.stringify({ key }))}`
-  await expect(connectWith('ioredis', `${url}&sslpassword=a+b`)).rejects.toThrow(
+  await expect(connectForTest(`${url}&sslpassword=a+b`)).rejects.toThrow(
     /parameter sslpassword is read as a space/,
   )
 })

@@ -2,28 +2,22 @@ import { expect, test } from 'vitest'
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
 import { openFixture } from '../../../faults/support/fixture.js'
 import { simulateEachTest } from '../../../sim/each-test.js'
-import { outside } from '../../../sim/core/simulation.js'
-import { onlyInstalled } from '../../../support/addresses.js'
 import { eventually } from '../../../support/eventually.js'
 import type { Request } from '../../../support/proxy-rules.js'
 
 simulateEachTest()
 
-test.each(['redis5', 'redis'])(
-  'a client that connect() created with %s recovers from resets during its handshake',
-  async (library) => {
-    await using fixture = await openFixture()
-    const proxy = await fixture.proxy()
-    const load = (name: string) => outside(() => onlyInstalled(library)(name))
-    const owned = await connectTo(`redis://127.0.0.1:${proxy.port}`, 10_000, load)
-    fixture.defer(() => owned.close())
-    const lock = fixture.holdfast({}, owned.client).lock('x')
-    const lease = await lock.acquire()
-    const isHandshake = ({ argv }: Request) => argv.includes('LIB-NAME')
-    proxy.dropRequest(isHandshake, 2)
-    proxy.cutAll()
-    await eventually(() => proxy.count(isHandshake) === 4, 'the client connects after two resets')
-    expect(await lock.isLocked()).toBe(true)
-    expect(await lease.release()).toBe('released')
-  },
-)
+test('a client that connect() created recovers from resets during its handshake', async () => {
+  await using fixture = await openFixture()
+  const proxy = await fixture.proxy()
+  const owned = await connectTo(`redis://127.0.0.1:${proxy.port}`, 10_000)
+  fixture.defer(() => owned.close())
+  const lock = fixture.holdfast({}, owned.client).lock('x')
+  const lease = await lock.acquire()
+  const isHandshake = ({ argv }: Request) => argv.includes('LIB-NAME')
+  proxy.dropRequest(isHandshake, 2)
+  proxy.cutAll()
+  await eventually(() => proxy.count(isHandshake) === 4, 'the client connects after two resets')
+  expect(await lock.isLocked()).toBe(true)
+  expect(await lease.release()).toBe('released')
+})

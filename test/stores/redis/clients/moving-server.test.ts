@@ -12,7 +12,6 @@ import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { INCR, delivery } from './calls.js'
-import { connectWith } from './connect-with.js'
 
 const HOST = '127.0.0.1'
 const MAINTENANCE_OPT_IN = /^CLIENT MAINT_NOTIFICATIONS ON/i
@@ -127,12 +126,6 @@ describe('when the server announces a new address with a MOVING notification', (
       }
     },
   )
-
-  it('the node-redis client of connect() does not request maintenance notifications', async () => {
-    const holdfast = await connectWith('redis', `redis://${HOST}:${String(before.port)}`)
-    expect(await holdfast.lock('job').using(() => 'done')).toBe('done')
-    expect(before.count(MAINTENANCE_OPT_IN)).toBe(0)
-  })
 
   it('a user-supplied node-redis subscriber receives messages again', async () => {
     const client = createClient6({ socket: { port: before.port, host: HOST } })

@@ -1,24 +1,23 @@
 /** An address moves to a primary with more replicas, while an acquire is on its way. */
 import { expect, test } from 'vitest'
-import '../../../support/glide.js'
 import { startProxy } from '../../../support/proxy.js'
 import { startReplicas } from '../../../support/replicas.js'
 import { startRedis } from '../../../support/server.js'
-import { connectWith, GLIDE } from './connect-with.js'
+import { connectForTest } from './connect-with.js'
 
 test.each([
-  { library: 'redis', link: 'silent', replica: 'frozen' },
-  { library: 'ioredis', link: 'reset', replica: 'frozen' },
-  { library: GLIDE, link: 'silent', replica: 'healthy' },
+  { link: 'silent', replica: 'frozen' },
+  { link: 'reset', replica: 'frozen' },
+  { link: 'silent', replica: 'healthy' },
 ])(
-  'a grant that $library resends after a $link link waits for a $replica replica of the new primary',
-  async ({ library, link, replica }) => {
+  'a grant that is resent after a $link link waits for a $replica replica of the new primary',
+  async ({ link, replica }) => {
     await using old = await startRedis()
     await using next = await startReplicas({ replicas: 1 })
     using proxy = await startProxy({ port: old.port })
     const isFrozen = replica === 'frozen'
     const options = { commandTimeout: 20_000, replication: { timeout: isFrozen ? 150 : 10_000 } }
-    await using holdfast = await connectWith(library, proxy.url, options)
+    await using holdfast = await connectForTest(proxy.url, options)
     const lock = holdfast.lock('job')
     if (isFrozen) next.replicas[0]?.pause()
     // The second call leaves a fresh count of the replicas, even if the first was slow.
@@ -39,7 +38,7 @@ test('a grant that is resent after its link for WAIT has died needs all replicas
   await using next = await startReplicas({ replicas: 2 })
   using proxy = await startProxy({ port: old.primary.port })
   const options = { commandTimeout: 20_000, replication: { acks: 'all', timeout: 1_000 } } as const
-  await using holdfast = await connectWith('ioredis', proxy.url, options)
+  await using holdfast = await connectForTest(proxy.url, options)
   const lock = holdfast.lock('job')
   await lock.using({ waitTime: 20_000 }, () => undefined)
   next.replicas[0]?.pause()

@@ -1,5 +1,5 @@
 /**
- * Connects by URL to each kind of deployment with each library. Uses child processes, so that they can trust
+ * Connects to each kind of deployment by URL, and with the user's clients. Uses child processes, so that they can trust
  * the test CA.
  */
 import { execFile } from 'node:child_process'
@@ -13,7 +13,6 @@ import { startCluster } from '../../../support/cluster.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { TS_LOADER } from '../../../support/ts-loader.js'
-import { inMatrixRun } from '../../../support/matrix.js'
 
 const PROGRAM = fileURLToPath(new URL('connect.program.ts', import.meta.url))
 const PASSWORD = 'open: sesame/@'
@@ -80,16 +79,13 @@ describe('connecting by URL with TLS and a password', () => {
   )
 
   it(
-    'valkey-glide reaches a standalone server and a cluster, and rejects a Sentinel URL',
+    'valkey-glide reaches a standalone server and a cluster',
     async () => {
       const urls = [
         `rediss://${USERINFO}@localhost:${String(server.port)}/2`,
         `rediss+cluster://${USERINFO}@localhost:${String(cluster.port)}`,
-        `rediss+sentinel://localhost/${PRIMARY_NAME}`,
       ]
-      const [first, second, third] = await runConnect('@valkey/valkey-glide', urls, env)
-      expect([first, second]).toEqual(['released', 'released'])
-      expect(third).toMatch(/^TypeError: valkey-glide does not support Sentinel: install ioredis or redis/)
+      expect(await runConnect('@valkey/valkey-glide', urls, env)).toEqual(['released', 'released'])
     },
     TIMEOUT_MS,
   )
@@ -98,20 +94,22 @@ describe('connecting by URL with TLS and a password', () => {
     'reports a wrong password and leaves no connection open',
     async () => {
       const url = `rediss://default:wrong@localhost:${String(server.port)}`
-      for (const library of ['ioredis', 'redis', '@valkey/valkey-glide'])
-        expect((await runConnect(library, [url], env)).join(' ')).toMatch(/Error: .*WRONGPASS/)
+      expect((await runConnect('ioredis', [url], env)).join(' ')).toMatch(/Error: .*WRONGPASS/)
     },
     TIMEOUT_MS,
   )
 })
 
 describe('a URL that does not match the server', () => {
-  it.each(['ioredis', 'redis', ...inMatrixRun('ioredis5')])(
-    "fails with the server's own error message, with %s",
-    async (library) => {
+  it(
+    "fails with the server's own error message",
+    async () => {
       await using server = await startRedis()
       const host = `127.0.0.1:${String(server.port)}`
-      const [database, cluster] = await runConnect(library, [`redis://${host}/99`, `redis+cluster://${host}`])
+      const [database, cluster] = await runConnect('ioredis', [
+        `redis://${host}/99`,
+        `redis+cluster://${host}`,
+      ])
       expect(database).toMatch(/Error: ERR DB index is out of range/)
       expect(cluster).toMatch(/Error: .*: ERR This instance has cluster support disabled/)
     },
@@ -119,16 +117,16 @@ describe('a URL that does not match the server', () => {
   )
 })
 
-it.each(['ioredis', 'redis', 'redis5'])(
-  'connect() with %s queries the next Sentinel if the first one never replies',
-  async (library) => {
+it(
+  'connect() queries the next Sentinel if the first one never replies',
+  async () => {
     await using primary = await startRedis()
     const sentinel = [`sentinel monitor ${PRIMARY_NAME} 127.0.0.1 ${primary.port} 1`]
     await using frozen = await startRedis({ sentinel })
     await using healthy = await startRedis({ sentinel })
     frozen.pause()
     const url = `redis+sentinel://127.0.0.1:${frozen.port},127.0.0.1:${healthy.port}/${PRIMARY_NAME}`
-    expect(await runConnect(library, [url])).toEqual(['released'])
+    expect(await runConnect('ioredis', [url])).toEqual(['released'])
   },
   TIMEOUT_MS,
 )

@@ -7,6 +7,7 @@ import { sqlDriverOf } from '../../../../src/stores/sql/clients/detect.js'
 import type { SqlDriver } from '../../../../src/stores/sql/connections/driver.js'
 import { Connections } from '../../../../src/stores/sql/connections/connections.js'
 import { connectionsOn, type UserClient } from '../connections.suite.js'
+import { driverAt } from '../sessions.suite.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'
 import { eventually } from '../../../support/eventually.js'
@@ -36,10 +37,6 @@ connectionsOn({
       driver: driverOf(postgres(url, { transform: postgres.camel })),
       end: noop,
     }),
-    'a URL and postgres.js': async (url) => {
-      const find = (name: string) => (name === 'postgres' ? import('postgres') : Promise.resolve(undefined))
-      return { driver: await openSql(url, TIMEOUT_MS, find), end: noop }
-    },
   },
   openOtherClient: async (url) => {
     const client = new pg.Client(url)
@@ -138,8 +135,7 @@ describe('connections to PostgreSQL', () => {
   })
 
   it.each(['pg', 'postgres'])('receive notifications with %s', async (library) => {
-    const find = (name: string) => (name === library ? import(library) : Promise.resolve(undefined))
-    const driver = await openSql(server.url, TIMEOUT_MS, find)
+    const driver = await driverAt(server.url, library)
     const connection = await driver.connect()
     const received = new Promise((resolve) => connection.onNotification?.((...message) => resolve(message)))
     await connection.run('LISTEN news', [])

@@ -19,7 +19,7 @@ class Tunnel extends Socket {
   }
 }
 
-async function connectWithTls(stream: Socket): Promise<pg.Client> {
+async function connectForTestTls(stream: Socket): Promise<pg.Client> {
   const ssl = { rejectUnauthorized: false }
   // Older versions of pg accept no factory.
   const client = new pg.Client({ connectionString: server().url, ssl, stream: stream as never })
@@ -30,7 +30,7 @@ async function connectWithTls(stream: Socket): Promise<pg.Client> {
 }
 
 test('a pg.Client with TLS is refused if it uses a tunnel, and accepted otherwise', async () => {
-  const tunnelled = await connectWithTls(new Tunnel())
+  const tunnelled = await connectForTestTls(new Tunnel())
   expect(() => createHoldfast(tunnelled)).toThrow(/custom stream/)
-  await createHoldfast(await connectWithTls(new Socket())).close()
+  await createHoldfast(await connectForTestTls(new Socket())).close()
 })

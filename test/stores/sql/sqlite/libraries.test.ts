@@ -52,7 +52,7 @@ describe('without node:sqlite', () => {
 
   test('names the missing add-on of an installed package', async () => {
     await expect(loadAmong({ libsql: "require('@libsql/other-platform')" })).rejects.toThrow(
-      "found the package 'libsql', but cannot load it: Cannot find module '@libsql/other-platform'",
+      "cannot load the package 'libsql': Cannot find module '@libsql/other-platform'",
     )
   })
 })

@@ -12,6 +12,6 @@ it('loadSqlDriver() gives the command that installs a missing driver, and points
 it('loadSqlDriver() reports a driver package that is installed but fails to load', async () => {
   const loadBroken = () => Promise.reject(new Error('Dynamic require is not supported'))
   await expect(loadSqlDriver('mysql://x', loadBroken)).rejects.toThrow(
-    /found the package 'mysql2', but cannot load it/,
+    /cannot load the package 'mysql2': Dynamic require/,
   )
 })
