@@ -81,11 +81,12 @@ describe('with lookups of 5 s', () => {
     expect(names.lookupCount).toBe(count)
   })
 
-  it('ServerList reports a mistyped host as such, although its next lookup times out', async () => {
+  it('ServerList reports a mistyped host as such, and does not remember it at the next lookup', async () => {
     const names = new NameServer()
     names.delayMs = Infinity
     names.failure = { code: 'ENOTFOUND', afterMs: 5_000 }
     const list = listOf(names.host)
-    for (const timeoutMs of [6_000, 2_000]) await expect(list.next(timeoutMs)).rejects.toThrow('ENOTFOUND')
+    await expect(list.next(6_000)).rejects.toThrow('ENOTFOUND')
+    await expect(list.next(2_000)).rejects.toThrow(/timed out after 2000 ms$/)
   })
 })
