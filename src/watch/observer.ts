@@ -324,11 +324,15 @@ export class KeyObserver {
     notificationsByKey: ReadonlyMap<string, NotificationSummary>,
   ): Promise<string | undefined> {
     const { exactBytes } = this.#config
+    const quietKeys = keys.filter((key) => !notificationsByKey.has(key))
+    const memos = new Map(
+      quietKeys.map((key) => [key, this.#trackedKeys.get(key)?.observation.snapshot.memo]),
+    )
     let unnotifiedChangedKey: string | undefined
     for (const batch of this.#splitIntoBatches(keys)) {
       for (let unreadKeys = batch; unreadKeys.length > 0;) {
         const sentAtMs = this.#runtime.clock.now()
-        const { snapshots } = await this.#send({ op: 'watch.snapshot', keys: unreadKeys, exactBytes })
+        const { snapshots } = await this.#send({ op: 'watch.snapshot', keys: unreadKeys, exactBytes, memos })
         if (snapshots.length === 0) throw new Error('The server returned no result for the watched keys')
         const receivedAtMs = this.#runtime.clock.now()
         snapshots.forEach((snapshot, i) => {

@@ -27,6 +27,8 @@ export interface WatchSnapshot {
    * hashed.
    */
   readonly exactBytes: number
+  /** The last `memo` of each key that is not known to have been written since. */
+  readonly memos?: ReadonlyMap<string, string | undefined> | undefined
 }
 
 /** The type, fingerprint and TTL of a key at one point in time. */
@@ -39,6 +41,8 @@ export interface KeySnapshot {
   readonly exact: boolean
   /** The remaining TTL; -1 if the key has none, and -2 if it does not exist. */
   readonly ttlMs: number
+  /** Set if the sample was costly. With it, the next snapshot may repeat the fingerprint of a value of unchanged size. */
+  readonly memo?: string
 }
 
 /**

@@ -29,7 +29,7 @@ async function snapshot(
   exactBytes = 65_536,
   budgetBytes = BUDGET_BYTES,
 ): Promise<KeySnapshot[]> {
-  const { keys: names, args } = watchSnapshot.encode({ keys, exactBytes, budgetBytes })
+  const { keys: names, args } = watchSnapshot.encode({ keys, exactBytes, budgetBytes, memos: [] })
   const reply = await fixture.raw.command(
     'EVAL',
     watchSnapshot.script.source,
@@ -39,7 +39,7 @@ async function snapshot(
   )
   const { values } = watchSnapshot.decode(reply as string[])
   return values.flatMap((type, i) =>
-    i % 4 === 0
+    i % 5 === 0
       ? [{ type, fingerprint: values[i + 1], exact: values[i + 2] === '1', ttl: Number(values[i + 3]) }]
       : [],
   )
@@ -119,7 +119,7 @@ describe('the watch snapshot script', () => {
 
   test('writes and publishes nothing', async () => {
     await fixture.raw.command('SET', 'k', 'one', 'PX', '90000')
-    const args = { keys: ['k', 'm'], exactBytes: 65_536, budgetBytes: BUDGET_BYTES }
+    const args = { keys: ['k', 'm'], exactBytes: 65_536, budgetBytes: BUDGET_BYTES, memos: [] }
     const { keys, messages } = await fixture.run(watchSnapshot, args)
     expect(keys).toEqual({ k: { type: 'string', value: 'one', ttl: expect.any(Number) as number } })
     expect(messages).toEqual([])

@@ -62,3 +62,41 @@ test('a watch reads many large values in several script calls and reports every 
   await eventually(() => recorded.lines.length === 40, 'all changes are reported')
   expect(recorded.lines.sort()).toEqual(keys.map((key) => `change ${key}`).sort())
 })
+
+const HUGE = 'x'.repeat(5 * 2 ** 20)
+
+test('a polling watch reads huge elements once in ten polls, and still reports a change that keeps their size', async () => {
+  await using fixture = await openWatchServer('')
+  await fixture.command('RPUSH', 'a', HUGE, HUGE)
+  const recorded = await readyWatch(fixture, fixture.holdfast(), { keys: ['b', 'a'], interval: 10 })
+  await fixture.resetCallCounts()
+  await eventually(async () => (await fixture.scriptCount()) >= 30, 'the watch has polled')
+  const stats = String(await fixture.command('INFO', 'commandstats'))
+  const callsOf = (command: string): number =>
+    Number(new RegExp(`cmdstat_${command}:calls=(\\d+)`).exec(stats)?.[1])
+  const [pollCount, sampleCount] = [callsOf('type') / 2, callsOf('lindex') / 2]
+  expect(sampleCount).toBeLessThanOrEqual(Math.ceil(pollCount / 10))
+  await fixture.command('LSET', 'a', 0, `y${HUGE.slice(1)}`)
+  await recorded.until('change a')
+})
+
+test.each([
+  ['a notification', 'KEA', ['LSET', 'a', 0, `y${HUGE.slice(1)}`]],
+  ['another element', '', ['RPUSH', 'a', 'small']],
+] as const)('a watch reads huge elements again right after %s', async (_title, flags, [name, ...args]) => {
+  await using fixture = await openWatchServer(flags)
+  await fixture.command('RPUSH', 'a', HUGE, HUGE)
+  const recorded = await readyWatch(fixture, fixture.holdfast(), { keys: 'a', interval: HOUR_MS })
+  await fixture.resetCallCounts()
+  const scriptCount = new Promise((resolve) =>
+    recorded.watch.on('change', () => {
+      recorded.watch.interval = HOUR_MS
+      resolve(fixture.scriptCount())
+    }),
+  )
+  await fixture.command(name, ...args)
+  if (flags === '') recorded.watch.interval = 100
+  await recorded.until('change a')
+  expect(await scriptCount).toBe(1)
+  expect(await fixture.command('INFO', 'commandstats')).toContain('cmdstat_lindex:calls=2,')
+})
