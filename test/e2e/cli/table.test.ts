@@ -1,7 +1,9 @@
+import { execFileSync } from 'node:child_process'
 import { stripVTControlCharacters } from 'node:util'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { formatTable } from '../../../cli/src/output/table.js'
 import { quoted } from '../../../cli/src/output/text.js'
+import { TS_LOADER } from '../../support/ts-loader.js'
 
 test('a table lines up wide characters, combining marks and escaped ones', () => {
   const rows = ['注文:1', 'e\u0301', '🔒', 'a\n'].map((name) => [name, 'lock'])
@@ -15,17 +17,23 @@ test('a table lines up wide characters, combining marks and escaped ones', () =>
 })
 
 test('the work of laying out a table grows linearly with its rows', () => {
-  const max = vi.spyOn(Math, 'max')
-  onTestFinished(() => max.mockRestore())
-  const countComparisons = (rowCount: number): number => {
-    max.mockClear()
-    formatTable(
-      ['NAME', 'TYPE'],
-      Array.from({ length: rowCount }, (_, i) => [String(i), 'lock']),
-    )
-    return max.mock.calls.flat().length
-  }
-  expect(countComparisons(400) / countComparisons(40)).toBeLessThan(11)
+  // V8 counts every call of a function, in libraries too. A child process keeps that apart from the test's own coverage.
+  const program = `
+    import { Session } from 'node:inspector/promises'
+    const session = new Session()
+    session.connect()
+    await session.post('Profiler.enable')
+    await session.post('Profiler.startPreciseCoverage', { callCount: true })
+    const { formatTable } = await import('${new URL('../../../cli/src/output/table.ts', import.meta.url).href}')
+    for (const length of [0, 40, 400]) {
+      formatTable(['NAME', 'TYPE'], Array.from({ length }, (_, i) => [String(i), 'lock']))
+      const { result } = await session.post('Profiler.takePreciseCoverage')
+      const functions = result.filter(({ url }) => url.startsWith('file:')).flatMap((script) => script.functions)
+      console.log(String(functions.reduce((sum, { ranges }) => sum + ranges[0].count, 0)))
+    }`
+  const args = ['--import', TS_LOADER, '--input-type=module', '--eval', program]
+  const [, few, many] = execFileSync(process.execPath, args, { encoding: 'utf8' }).split('\n')
+  expect(Number(many) / Number(few)).toBeLessThan(11)
 })
 
 test('a message quotes only the beginning of a very long argument', () => {
