@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { abbreviate } from '../../src/util/abbreviate.js'
 import { EXIT_CODES, Exit } from './exit.js'
 import { quoted, withoutPassword } from './output/text.js'
 
@@ -14,7 +15,7 @@ export function readUrlFile(path: string): string {
   try {
     content = readFileSync(path)
   } catch (error) {
-    throw usageError(`cannot be read: ${(error as Error).message.replace(path, () => shownPath)}`)
+    throw usageError(`cannot be read: ${(error as Error).message.replace(path, () => abbreviate(shownPath))}`)
   }
   const text = decode(content)
   if (text === undefined) throw usageError('is not text in UTF-8, or in UTF-16 with a byte order mark')

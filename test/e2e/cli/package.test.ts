@@ -30,5 +30,5 @@ test('the CLI package contains both executables and their bundle chunks, and dec
   const packages = new Set(imported.filter((name) => !isBuiltin(name) && !name.startsWith('./')))
   const { dependencies } = JSON.parse(readFileSync(`${folder}package.json`, 'utf8')) as Manifest
   // The library loads the client packages on demand, depending on the address.
-  expect([...packages, 'ioredis', 'mysql2', 'pg'].sort()).toEqual(Object.keys(dependencies).sort())
+  expect([...packages, 'mysql2', 'pg'].sort()).toEqual(Object.keys(dependencies).sort())
 })
