@@ -25,7 +25,7 @@ export interface JobsOptions {
  *
  * - `running`, `succeeded`, or `failed` if the job threw.
  * - `crashed`: the run has lost its lock without recording an end.
- * - `unknown`: it was started by an older version or the cron coordinator, could not be recorded, or returned after
+ * - `unknown`: it was started by the cron coordinator, could not be recorded, or returned after
  *   losing its lease or calling `markUnknown()`.
  */
 export type JobOutcome = 'running' | 'succeeded' | 'failed' | 'crashed' | 'unknown'

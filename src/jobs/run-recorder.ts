@@ -5,7 +5,7 @@ import type { ResolvedOnceOptions } from './once-options.js'
 import { fetchRun, NO_RUN, runOfTick, updateRun, type RunRecord, type StoredRun } from './run-record.js'
 import { fetchLastTick, TOLERANCE_MS } from './tick-record.js'
 
-/** Carries the announcement of a job's first run. It belongs to no tick, but older versions can read it. */
+/** Carries the announcement of a job's first run. It belongs to no tick, and has the fields that a run record requires. */
 const NO_RUN_YET: RunRecord = {
   tick: -1,
   claim: '',
@@ -75,7 +75,7 @@ export class RunRecorder {
   }
 
   /**
-   * Records the first attempt at a tick that this call has claimed, where older versions look for it. Resolves to
+   * Records the first attempt at a tick that this call has claimed, in the record's main fields. Resolves to
    * undefined if the announced run has looked crashed, and another has begun.
    */
   async startFirst(claim: string, owner: string): Promise<RunRecord | undefined> {

@@ -1,9 +1,6 @@
 import { inspect, type InspectOptions } from 'node:util'
 
-/**
- * Makes `console.log` print an object, or every instance of a prototype, as one line: `label { …fields }`. The method is
- * not declared in the class, because a mock of a public class would then have to implement it.
- */
+/** Makes `console.log` print an object, or every instance of a prototype, as one line: `label { …fields }`. */
 export function printAs<T extends object>(target: T, label: string, fieldsOf: (self: T) => object): void {
   Object.defineProperty(target, inspect.custom, {
     value(this: T, _depth: number, { colors = false }: InspectOptions = {}): unknown {

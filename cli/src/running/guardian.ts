@@ -165,7 +165,7 @@ function commandGroups(): readonly number[] {
 function setKnownGroups(groups: readonly number[]): void {
   knownGroups = groups
   killSwitch.arm(commandGroups())
-  notifySupervisor({ type: 'started', group: commandGroupId, groups: commandGroups() })
+  notifySupervisor({ type: 'started', groups: commandGroups() })
 }
 
 /** Forgets the groups that have become empty, because unrelated processes may reuse their ids. */

@@ -12,7 +12,7 @@ let isAwaited = false
 
 /** The process groups that the parent `holdfast` waits for. Empty if it started its command without a shell. */
 function parentGroups(): readonly number[] {
-  const { HOLDFAST_GROUP: group, HOLDFAST_COMMAND_PID: commandPid = group } = process.env
+  const { HOLDFAST_GROUP: group, HOLDFAST_COMMAND_PID: commandPid } = process.env
   return group === undefined ? [] : [...new Set([group, commandPid])].map(Number)
 }
 

@@ -26,7 +26,7 @@ export interface Ticket extends TicketContents {
 const VERSION = '1'
 const VERSION_PREFIX = /^holdfast(\d{1,9})\./
 const PAYLOAD_AND_CHECKSUM = /^([\w-]+)\.([\da-f]{8})$/
-/** Ends the owner ID of a detached lock. Earlier releases accept a hex suffix after the owner's number. */
+/** Ends the owner ID of a detached lock. Redis format 1 allows a hex suffix after the owner's number. */
 const DETACHED_SUFFIX = ':0:d'
 
 /** Creates a unique ticket, and the owner ID that belongs to it. */

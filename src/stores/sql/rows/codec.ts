@@ -53,8 +53,8 @@ interface Doc {
    */
   readonly v?: readonly [string, number, number, number]
   /**
-   * SQLite: the process of each entry that ends with it. Earlier versions drop this key when they rewrite the row,
-   * which leaves the entries to their TTLs.
+   * SQLite: the process of each entry that ends with it. The key is optional in row format 1. Without it, the
+   * entries last until their TTLs end.
    */
   readonly x?: Pairs<string>
 }
@@ -65,7 +65,7 @@ interface Doc {
  */
 const UNRELATED_DATA: KeyState = { ...FREE, value: { kind: 'unrelated', hash: false } }
 
-/** Starts the `doc` of a tick record. Earlier versions cannot parse it, so they leave the row alone. */
+/** Starts the `doc` of a tick record. It is not row format 1, so a lock leaves the row alone. */
 const TICK_FORMAT = '2 '
 /** The same for a run record. */
 const RUN_FORMAT = '3 '
@@ -131,7 +131,7 @@ export function decodeWaitlist(text: string): KeyState['waitlist'] {
 /**
  * Whether the row's lock or counter never expires, which is stored as `untilMs === FOREVER_MS`.
  *
- * There is one exception. An older release also stores `FOREVER_MS` for a read lock
+ * There is one exception. Row format 1 also allows `FOREVER_MS` for a read lock
  * with a very long but finite lease. In that case one of the per-reader expiry times in `holds` is
  * `FOREVER_MS` too, and this function returns false.
  */

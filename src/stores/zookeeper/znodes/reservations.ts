@@ -11,11 +11,8 @@ import type { ReservationSet } from '../../../engine/operations.js'
 const SORTS_LAST_SUFFIX = 'last'
 const LAST_SEQUENCE_NUMBER = 2 ** 31 - 1
 const RESERVATION_NAME_PATTERN = /^_c_([\da-f-]{36})-reserved-lock-(-?\d+|last)$/
-/**
- * Matches the data of a reservation node: id, waitedMs, permits and ttlMs. A negative `permits` means that
- * the reservation is suspended, and blocks no other waiter.
- */
-const RESERVATION_DATA_PATTERN = /^(\S+) (\d+) (-?\d+) (\d+)$/
+/** Matches the data of a reservation node: id, waitedMs, permits and ttlMs. */
+const RESERVATION_DATA_PATTERN = /^(\S+) (\d+) (\d+) (\d+)$/
 
 /** The fields of a `ReservationSet` operation that are stored in the reservation's node. */
 type ReservationData = Pick<ReservationSet, 'id' | 'waitedMs' | 'permits' | 'ttlMs'>
@@ -40,8 +37,7 @@ export interface PermitQueue {
 /**
  * Stores reservations, which set permits aside for a long-waiting caller, as children of the semaphore's
  * `locks` znode. Apache Curator clients queue under that znode to acquire a permit. A node's data is `id
- * waitedMs permits ttlMs`. Older Holdfast versions ignore these nodes.
- * A reservation with `permits` of 0 or less does not block the queue.
+ * waitedMs permits ttlMs`. A reservation with `permits` of 0 does not block the queue.
  */
 export class ReservationZnodes {
   readonly #session: ClientSession
@@ -107,7 +103,7 @@ export class ReservationZnodes {
    * which it does only while `permits` is positive.
    */
   async update({ path }: QueueNode, data: ReservationData): Promise<boolean> {
-    if (path.endsWith(SORTS_LAST_SUFFIX) !== data.permits <= 0) return false
+    if (path.endsWith(SORTS_LAST_SUFFIX) !== (data.permits === 0)) return false
     return (await ignoreCodes('NoNode', this.#session.setData(path, encodeReservation(data)))) !== undefined
   }
 
