@@ -1,3 +1,5 @@
+import type { ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
 import { constants } from 'node:os'
 
 /** The CLI's exit codes. Codes 64 to 78 use the value from sysexits.h with the closest meaning. */
@@ -23,6 +25,12 @@ export const EXIT_CODES = {
 /** The code that a shell reports for a process killed by this signal. */
 export function codeOfSignal(signal: NodeJS.Signals): number {
   return EXIT_CODES.signal + constants.signals[signal]
+}
+
+/** Resolves to a child's exit code as a shell reports it. */
+export async function waitForExitCode(child: ChildProcess): Promise<number> {
+  const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null]
+  return code ?? (signal === null ? EXIT_CODES.signal : codeOfSignal(signal))
 }
 
 /** Thrown to end the program with an exit code and an optional message. */

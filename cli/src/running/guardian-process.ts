@@ -1,7 +1,7 @@
-import { fork, type ChildProcess, type IOType } from 'node:child_process'
+import { fork, type ChildProcess } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { inheritedDescriptors } from './descriptors.js'
-import { extraStdio, firstFreeFd } from './stdio.js'
+import { stdioWithIpc } from './stdio.js'
 import { isInForeground } from './terminal.js'
 
 let preforkedGuardian: ChildProcess | undefined
@@ -46,12 +46,8 @@ export function takeGuardian(foreground: boolean): ChildProcess {
  * package.json therefore sets `preferUnplugged`, which makes Yarn extract this package to disk.
  */
 function forkGuardian(foreground: boolean): ChildProcess {
-  const descriptors = inheritedDescriptors()
-  const ipcFd = firstFreeFd(descriptors)
-  const stdio: (IOType | 'ipc' | number)[] = ['inherit', 'inherit', 'inherit', ...extraStdio(descriptors)]
-  stdio[ipcFd] = 'ipc'
   return fork(fileURLToPath(new URL('guardian.js', import.meta.url)), [], {
-    stdio,
+    stdio: stdioWithIpc('inherit', inheritedDescriptors()),
     execArgv: [],
     // Unset NODE_OPTIONS and NODE_EXTRA_CA_CERTS for the guardian process. It needs neither, and parsing the
     // certificates would slow its start-up. The wrapped command still receives both variables, because its
