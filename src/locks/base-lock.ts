@@ -34,10 +34,12 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   async using<T>(
     optionsOrCallback: AcquireOptions | UnderLease<T, L>,
     callbackAfterOptions?: UnderLease<T, L>,
+    extraArgument?: unknown,
   ): Promise<T> {
     const { options, callback, waiveMinHoldOnError } = parseUsingArguments(
       optionsOrCallback,
       callbackAfterOptions,
+      extraArgument,
     )
     const waitTimeMs = waitTimeOf(options, this.runtime.settings)
     const lease = this.leaseOrThrow(await this.acquireLease(options, false), waitTimeMs)
@@ -49,10 +51,12 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   async tryUsing<T>(
     optionsOrCallback: AcquireOptions | UnderLease<T, L>,
     callbackAfterOptions?: UnderLease<T, L>,
+    extraArgument?: unknown,
   ): Promise<TryUsingResult<T>> {
     const { options, callback, waiveMinHoldOnError } = parseUsingArguments(
       optionsOrCallback,
       callbackAfterOptions,
+      extraArgument,
     )
     const result = await this.acquireLease(options, true)
     if (result instanceof Busy) return { acquired: false }

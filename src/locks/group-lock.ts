@@ -12,7 +12,7 @@ import {
 import type { ExclusiveLock } from './lock.js'
 import type { Holder } from './holder.js'
 import { BaseLock } from './base-lock.js'
-import { checkNoCallback } from '../options/misplaced-callback.js'
+import { checkArguments } from '../options/extra-arguments.js'
 
 /** The base class of locks that consist of several member locks: multi-locks and red locks. */
 export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
@@ -35,14 +35,14 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
   abstract forceRelease(): Promise<boolean>
 
   async acquire(options?: AcquireOptions, extraArgument?: unknown): Promise<L> {
-    checkNoCallback('acquire', options, extraArgument)
+    checkArguments('acquire', options, extraArgument)
     // Read `waitTime` before waiting, because the caller may modify the options object during the wait.
     const waitTimeMs = waitTimeOf(options, this.runtime.settings)
     return this.leaseOrThrow(await this.acquireLease(options, false), waitTimeMs)
   }
 
   async tryAcquire(options?: AcquireOptions, extraArgument?: unknown): Promise<L | null> {
-    checkNoCallback('tryAcquire', options, extraArgument)
+    checkArguments('tryAcquire', options, extraArgument)
     const result = await this.acquireLease(options, true)
     return result instanceof Busy ? null : result
   }

@@ -1,7 +1,7 @@
 import { WaitTimeoutError } from '../errors.js'
 import type { TryUsingResult } from '../locks/lock.js'
 import { runWithLease, type RunnableLease } from '../locks/run-with-lease.js'
-import { checkNoCallback } from '../options/misplaced-callback.js'
+import { checkArguments } from '../options/extra-arguments.js'
 import { waitTimeOf, type ResolvedHoldfastOptions, type WaitOptions } from '../options/options.js'
 import { parsePermitArguments, parsePermitUsingArguments, type PermitArguments } from './call-arguments.js'
 import { printAs } from '../util/print-as.js'
@@ -40,12 +40,12 @@ export abstract class BaseSemaphore<Grant extends RunnableLease, Options extends
   protected abstract describeShortage(permits: number, shortage: TooFewPermits): string
 
   async acquire(...args: readonly unknown[]): Promise<Grant> {
-    checkNoCallback('acquire', args.at(-1))
+    checkArguments('acquire', args.at(-1))
     return this.#acquire(parsePermitArguments<Options>(args))
   }
 
   async tryAcquire(...args: readonly unknown[]): Promise<Grant | null> {
-    checkNoCallback('tryAcquire', args.at(-1))
+    checkArguments('tryAcquire', args.at(-1))
     const result = await this.take(parsePermitArguments<Options>(args), true)
     return result instanceof TooFewPermits ? null : result
   }

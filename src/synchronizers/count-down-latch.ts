@@ -15,7 +15,7 @@ import {
 } from '../lease/commands/request.js'
 import { resolveTtlMs, type TrySetOptions } from './call-arguments.js'
 import { printAs } from '../util/print-as.js'
-import { checkNoCallback } from '../options/misplaced-callback.js'
+import { checkArguments } from '../options/extra-arguments.js'
 
 /**
  * A shared counter that releases all waiters when it reaches zero, compatible with Redisson's
@@ -138,7 +138,7 @@ export class CountDownLatchImpl implements CountDownLatch {
   }
 
   async wait(options?: WaitOptions, extraArgument?: unknown): Promise<void> {
-    checkNoCallback('wait', options, extraArgument)
+    checkArguments('wait', options, extraArgument)
     const waiter = this.#createWaiter(options, false)
     if (await this.#wait(waiter)) return
     const { waitTimeMs } = waiter.options
@@ -147,7 +147,7 @@ export class CountDownLatchImpl implements CountDownLatch {
   }
 
   async tryWait(options?: WaitOptions, extraArgument?: unknown): Promise<boolean> {
-    checkNoCallback('tryWait', options, extraArgument)
+    checkArguments('tryWait', options, extraArgument)
     return this.#wait(this.#createWaiter(options, true))
   }
 

@@ -1,0 +1,51 @@
+// Refuses arguments that would have no effect, in the places where other lock libraries take them.
+
+/** What to write in place of a callback. For the other methods, which create a lock or semaphore, it is `using`. */
+const CALLBACK_REMEDIES: Readonly<Record<string, string>> = {
+  acquire: 'using(options, callback), which also releases the lock',
+  tryAcquire: 'tryUsing(options, callback), which also releases the lock',
+  campaign: 'run(options, callback), which also resigns',
+  leader: 'leader(…).run(callback)',
+  observe: 'for await (const leader of observe(options))',
+  readWriteLock: 'readWriteLock(…).write.using(callback), or the same with read',
+  countDownLatch: 'countDownLatch(…).wait().then(callback)',
+  wait: 'wait(options).then(callback)',
+  tryWait: 'tryWait(options).then(callback)',
+  watch: "watch(…).on('change', callback)",
+  adopt: 'adopt(…).then(callback)',
+  extend: 'extend(ms).then(callback)',
+  connect: 'connect(…).then(callback)',
+  createHoldfast: 'connect(…).then(callback)',
+}
+
+/** Where the settings belong, for the methods that take no options. */
+const SETTING_REMEDIES: Readonly<Record<string, string>> = {
+  leader: 'Pass fencingTokens and lockWatchdogTimeout to connect(), and waitTime and signal to run()',
+  multiLock: 'Pass the options to using(options, callback) or acquire(options)',
+  countDownLatch: 'Set the count with trySetCount(count)',
+  extend: 'Pass only the milliseconds',
+}
+
+/**
+ * Checks a method that takes no callback. `extraArgument` is the argument after its last parameter.
+ * @throws TypeError if that is given, or if `options` is a function
+ */
+export function checkArguments(method: string, options: unknown, extraArgument?: unknown): void {
+  if (typeof options === 'function' || typeof extraArgument === 'function') {
+    const remedy = CALLBACK_REMEDIES[method] ?? `${method}(…).using(callback)`
+    throw new TypeError(`${method}() takes no callback. Use ${remedy}`)
+  }
+  if (extraArgument === undefined) return
+  const remedy = SETTING_REMEDIES[method] ?? 'Pass all its options in one object'
+  throw new TypeError(`${method}() would ignore its last argument. ${remedy}`)
+}
+
+/** @throws TypeError if an argument follows the callback of a method that runs one */
+export function checkCallbackIsLast(extraArgument: unknown): void {
+  if (extraArgument === undefined) return
+  throw new TypeError(
+    typeof extraArgument === 'function'
+      ? 'Only one callback is run. To continue after it, await the returned promise'
+      : 'Options come before the callback: (options, callback)',
+  )
+}

@@ -1,0 +1,89 @@
+import { describe, expect, it, vi } from 'vitest'
+import { connect, createHoldfast, type Holdfast } from '../../src/index.js'
+
+type Call = readonly [
+  target: (holdfast: Holdfast) => object | Promise<object>,
+  method: string,
+  ...args: unknown[],
+]
+
+async function call(holdfast: Holdfast, [target, method, ...args]: Call, extra: unknown): Promise<unknown> {
+  const object = await target(holdfast)
+  return Reflect.apply(Reflect.get(object, method) as () => unknown, object, [...args, extra])
+}
+
+const self = (holdfast: Holdfast) => holdfast
+const lock = (holdfast: Holdfast) => holdfast.lock('x')
+const group = (holdfast: Holdfast) => holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')])
+const leader = (holdfast: Holdfast) => holdfast.leader('x')
+const latch = (holdfast: Holdfast) => holdfast.countDownLatch('x')
+const entries = () => ({ connect, createHoldfast })
+const titled = (calls: readonly Call[]) => calls.map((each) => [each[1], each[0].name, each] as const)
+
+const FACTORIES =
+  'lock fairLock fencedLock spinLock mutex readWriteLock semaphore permitSemaphore watch adopt'
+
+describe.for(
+  titled([
+    ...FACTORIES.split(' ').map((method) => [self, method, 'x', {}] as const),
+    [self, 'leader', 'x'],
+    [self, 'countDownLatch', 'x'],
+    [self, 'multiLock', []],
+    [self, 'redLock', 'x', [], {}],
+    ...[lock, group].flatMap((target) => [
+      [target, 'acquire', {}] as const,
+      [target, 'tryAcquire', {}] as const,
+    ]),
+    [leader, 'campaign', {}],
+    [leader, 'observe', {}],
+    [latch, 'wait', {}],
+    [latch, 'tryWait', {}],
+    [entries, 'connect', 'memory:', {}],
+    [entries, 'createHoldfast', 'memory:', {}],
+  ]),
+)('%s of %s', ([method, , each]) => {
+  it('refuses a callback or further options, and takes no lock', async () => {
+    await using holdfast = createHoldfast('memory:')
+    await expect(call(holdfast, each, () => 0)).rejects.toThrow(`${method}() takes no callback. Use `)
+    await expect(call(holdfast, each, { waitTime: 1 })).rejects.toThrow(
+      `${method}() would ignore its last argument`,
+    )
+    expect(holdfast.stats().held).toBe(0)
+  })
+})
+
+it.for([
+  ['leader', ['x', { fencingTokens: 'clock' }], /to run\(\)/],
+  ['leader', ['x', {}, () => 0], /leader\(…\)\.run\(callback\)/],
+  ['multiLock', [[], { waitTime: 20 }], /to using/],
+  ['countDownLatch', ['x', 3], /trySetCount/],
+  ['lock', ['x', () => 0], /lock\(…\)\.using\(callback\)/],
+] as const)('the error of %s names the right call for %j', async ([method, args, remedy]) => {
+  await using holdfast = createHoldfast('memory:')
+  await expect(call(holdfast, [self, method, ...args], undefined)).rejects.toThrow(remedy)
+})
+
+it.for(
+  titled([
+    ...[lock, group].flatMap((target) => [[target, 'using', {}] as const, [target, 'tryUsing', {}] as const]),
+    [lock, 'using'],
+    [leader, 'run', {}],
+    [self, 'once', 'x', { at: Date.now() }],
+    [self, 'singleFlight', 'x', { check: () => undefined }],
+  ]),
+)('%s of %s refuses an argument after its callback', async ([, , each]) => {
+  await using holdfast = createHoldfast('memory:')
+  const work = vi.fn()
+  await expect(call(holdfast, [...each, work], () => 0)).rejects.toThrow('Only one callback is run')
+  await expect(call(holdfast, [...each, work], {})).rejects.toThrow('Options come before the callback')
+  expect(work).not.toHaveBeenCalled()
+  await call(holdfast, [...each, work], undefined)
+  expect(work).toHaveBeenCalledOnce()
+})
+
+it.for([lock, group])('extend refuses a callback, and keeps the lease', async (target) => {
+  await using holdfast = createHoldfast('memory:')
+  await using lease = await target(holdfast).acquire()
+  await expect(call(holdfast, [() => lease, 'extend', 1_000], () => 0)).rejects.toThrow('takes no callback')
+  expect(lease.held).toBe(true)
+})
