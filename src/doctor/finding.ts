@@ -54,7 +54,6 @@ export const FINDING_CODES = [
   'path-quota',
   'path-rights',
   'path-too-large',
-  'path-typo',
   'persistence-failing',
   'read-only',
   'replica-behind',

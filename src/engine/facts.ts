@@ -368,8 +368,6 @@ export interface ZooKeeperFacts {
     readonly servers: readonly (EnsembleServer | UnavailableServer)[]
     readonly session: ProbeResult<EnsembleSession>
     readonly path: string
-    /** What `connect` warns of in the path. */
-    readonly pathWarnings?: readonly string[]
     /** The user that logs in; undefined without a login. */
     readonly user: string | undefined
   }

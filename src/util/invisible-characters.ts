@@ -13,11 +13,20 @@ const VISIBLE_NON_ASCII = /[^\p{ASCII}\p{Cc}\p{Cf}\p{Z}\p{Default_Ignorable_Code
 const MAX_WARNED_NAMES = 10
 const warnedNames = new Set<string>()
 
+/** Whether a name has an invisible character that its spelling does not need. */
+export function hasStrayInvisibleCharacter(name: string): boolean {
+  if (!INVISIBLE_CHARACTER.test(name)) return false
+  const spelled = VISIBLE_NON_ASCII.test(name) ? name.replace(SPELLING_CHARACTERS, '_') : name
+  return INVISIBLE_CHARACTER.test(spelled.replace(DELIBERATE_CHARACTERS, ''))
+}
+
 /** Warns once each for up to ten names. The name is not cleaned, because that would split its lock during an upgrade. */
 export function warnOfInvisibleCharacter(name: string): void {
-  if (!INVISIBLE_CHARACTER.test(name) || warnedNames.size >= MAX_WARNED_NAMES) return
-  const spelled = VISIBLE_NON_ASCII.test(name) ? name.replace(SPELLING_CHARACTERS, '_') : name
-  if (!INVISIBLE_CHARACTER.test(spelled.replace(DELIBERATE_CHARACTERS, '')) || !addIfNew(warnedNames, name))
+  if (
+    warnedNames.size >= MAX_WARNED_NAMES ||
+    !hasStrayInvisibleCharacter(name) ||
+    !addIfNew(warnedNames, name)
+  )
     return
   const escapedName = abbreviate(name).replace(
     ALL_INVISIBLE_CHARACTERS,

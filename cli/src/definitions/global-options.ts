@@ -1,11 +1,16 @@
 import { InvalidArgumentError, Option, type Command } from 'commander'
-import { cleanTable, keyPrefixWarning, nameWarnings, prefixWarning } from '../env-files.js'
+import {
+  checkPrefixVariable,
+  checkVariableNames,
+  cleanTable,
+  missingAddress,
+  prefixFlagWarning,
+} from '../env-files.js'
 import { EXIT_CODES, Exit } from '../exit.js'
 import { log } from '../output/print.js'
 import { escapeLines } from '../output/text.js'
 import { readUrlFile } from '../url-file.js'
 
-const DEFAULT_URL = 'redis://127.0.0.1:6379'
 const TOKEN_SOURCES = ['counter', 'clock']
 
 /** Adds the options that every command accepts. Call it before adding commands, which inherit the output settings. */
@@ -15,9 +20,7 @@ export function addGlobalOptions(holdfast: Command): void {
       new Option(
         '--url <address>',
         'store address: redis://, postgres://, mysql://, zookeeper://, sqlite:PATH …',
-      )
-        .env('HOLDFAST_URL')
-        .default(DEFAULT_URL),
+      ).env('HOLDFAST_URL'),
     )
     .option('--url-file <path>', 'read the address from a file')
     .addOption(new Option('--prefix <text>', 'prefix for lock names').env('HOLDFAST_PREFIX'))
@@ -42,12 +45,12 @@ export function addGlobalOptions(holdfast: Command): void {
 }
 
 /**
- * Finalises the global options: reads the address from `--url-file` and trims `HOLDFAST_TABLE`. Also warns
- * about environment variables that contain stray characters from an env file.
+ * Finalises the global options: reads the address from `--url-file` and trims `HOLDFAST_TABLE`. Also refuses
+ * environment variables that contain stray characters from an env file.
  * @throws Exit
  */
 function resolveOptions(holdfast: Command): void {
-  const { urlFile, prefix = '', table = '' } = holdfast.opts<Partial<Record<string, string>>>()
+  const { url, urlFile, prefix = '', table = '' } = holdfast.opts<Partial<Record<string, string>>>()
   const isFromEnv = (option: string): boolean => holdfast.getOptionValueSource(option) === 'env'
   if (urlFile !== undefined) {
     if (holdfast.getOptionValueSource('url') === 'cli')
@@ -56,14 +59,11 @@ function resolveOptions(holdfast: Command): void {
   }
   if (isFromEnv('table'))
     holdfast.setOptionValue('table', cleanTable(table)).setOptionValue('tableFromEnv', true)
-  // Print these warnings even without a terminal. A host with a wrong address or prefix uses different locks
-  // from the other hosts, so it is not excluded by theirs.
-  const warnings = [
-    ...nameWarnings(process.env),
-    prefixWarning(prefix, isFromEnv('prefix')),
-    keyPrefixWarning(process.env, prefix),
-  ]
-  for (const warning of warnings) if (warning !== undefined) log(`Warning: ${warning}`)
+  checkVariableNames(process.env, prefix)
+  if (isFromEnv('prefix')) checkPrefixVariable(prefix)
+  if (url === undefined && urlFile === undefined) throw missingAddress(process.env)
+  const warning = prefixFlagWarning(prefix)
+  if (warning !== undefined) log(`Warning: ${warning}`)
 }
 
 /** The variable may have the same leftovers of an env file as `HOLDFAST_TABLE`. The flag may not. */

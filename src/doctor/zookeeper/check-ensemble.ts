@@ -5,24 +5,23 @@ import type {
   UnavailableServer,
 } from '../../engine/facts.js'
 import { findingFactory, type FindingFactory, type Finding } from '../finding.js'
-import { checkPath, pathTypoFinding, trialFailureFinding } from './check-path.js'
+import { checkPath, trialFailureFinding } from './check-path.js'
 import { checkSessionTimeout } from './check-session.js'
 
 type Ensemble = ZooKeeperFacts['ensemble']
 
 /** Checks the ensemble's servers, the session timeout and the lock path. */
 export function checkEnsemble(ensemble: Ensemble): readonly Finding[] {
-  const { servers, session, path, pathWarnings = [] } = ensemble
+  const { servers, session, path } = ensemble
   const finding = findingFactory(servers.map(({ address }) => address).join(','))
   const serverFindings = servers.flatMap((server) => checkServer(server, 'value' in session))
   const servingServers = servers.filter(
     (server): server is EnsembleServer => 'state' in server && server.state === 'serving',
   )
-  const typoFindings = pathWarnings.map((warning) => pathTypoFinding(path, warning, finding))
   if ('why' in session)
     return servingServers.length > 0
-      ? [sessionRefusedFinding(session.why, finding), ...serverFindings, ...typoFindings]
-      : [...serverFindings, ...typoFindings]
+      ? [sessionRefusedFinding(session.why, finding), ...serverFindings]
+      : serverFindings
   const tickMs = servingServers.flatMap((server) => server.tickMs ?? []).at(0)
   const { trial } = session.value
   return [
@@ -32,7 +31,6 @@ export function checkEnsemble(ensemble: Ensemble): readonly Finding[] {
     ...checkSessionTimeout(session.value, tickMs, finding),
     ...(tickMs === undefined && servingServers.length > 0 ? [unknownTickFinding(finding)] : []),
     ...(trial === undefined ? [] : [trialFailureFinding(trial, finding)]),
-    ...typoFindings,
     ...checkPath(path, session.value.path, finding),
   ]
 }

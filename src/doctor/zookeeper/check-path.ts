@@ -52,19 +52,6 @@ export function trialFailureFinding(
   })
 }
 
-/**
- * Creates the finding for a path that `connect` warns of. It is a note, because locks are safe if all programs use the
- * same odd path, and a warning would fail the checks of such a deployment.
- */
-export function pathTypoFinding(path: string, warning: string, finding: FindingFactory): Finding {
-  return finding('note', 'path-typo', {
-    what: `The locks are below ${JSON.stringify(path)}. ${warning}.`,
-    consequence: 'programs that use the intended path do not share these locks.',
-    remedy:
-      'if this is a mistake, stop all programs that use this path, and correct the address in all of them.',
-  })
-}
-
 function missingPathFinding(path: string, finding: FindingFactory): Finding {
   return finding('note', 'path-missing', {
     what: `${path} does not exist.`,

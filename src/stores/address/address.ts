@@ -1,6 +1,5 @@
 // The parser for the addresses of all stores. It does no I/O.
 import { describeValue } from '../../util/errors.js'
-import type { AddressWarning } from './parameters.js'
 import { parseRedisAddress, type RedisAddress } from './redis.js'
 import { parseMysqlAddress, parsePostgresAddress, type MysqlAddress, type PostgresAddress } from './sql.js'
 import { parseSqliteAddress, type SqliteAddress } from './sqlite.js'
@@ -19,7 +18,7 @@ export interface AddressDescription {
 export interface MemoryAddress {
   readonly store: 'memory'
   readonly display: string
-  readonly warnings: readonly AddressWarning[]
+  readonly warnings: readonly string[]
   /** The name under which instances in this process share the store. Empty for a private store. */
   readonly name: string
 }
@@ -117,5 +116,5 @@ function parseMemoryAddress(name: string): MemoryAddress {
   const message =
     'The name after memory: looks like a path, but no file is used and other processes do not see these locks. ' +
     'To share locks, use sqlite:<path>, or connect to Redis, a database or ZooKeeper'
-  return { store: 'memory', display: `memory:${name}`, name, warnings: looksLikePath ? [{ message }] : [] }
+  return { store: 'memory', display: `memory:${name}`, name, warnings: looksLikePath ? [message] : [] }
 }

@@ -1,4 +1,4 @@
-import { caveatWarnings, driverParameters, REDIS_PARAMETERS, type AddressWarning } from './parameters.js'
+import { checkPlace, ignoredParameter, namesPlace, type Place } from './parameters.js'
 import {
   credentialsOf,
   percentDecode,
@@ -6,7 +6,8 @@ import {
   hostsOf,
   invalidAddress,
   invalidHost,
-  joinAddress,
+  MAX_PORT,
+  missingHost,
   nonEmpty,
   parameterValue,
   type Host,
@@ -25,7 +26,7 @@ export interface Credentials {
 interface RedisAddressBase extends Credentials {
   readonly store: 'redis'
   readonly display: string
-  readonly warnings: readonly AddressWarning[]
+  readonly warnings: readonly string[]
   /** The servers, Sentinels or cluster seed nodes. Empty for a Unix socket. */
   readonly hosts: readonly Host[]
   readonly database: number
@@ -38,24 +39,14 @@ interface RedisAddressBase extends Credentials {
   readonly tlsProfile: string | undefined
   /** The IP version for DNS lookups; 0 for both. */
   readonly family: number | undefined
+  readonly connectTimeoutMs: number | undefined
+  /** The name that `CLIENT LIST` shows. */
+  readonly connectionName: string | undefined
 }
 
 /** A parsed Redis or Valkey address: a single server, a Unix socket, a cluster or a set of Sentinels. */
 export type RedisAddress =
-  | (RedisAddressBase & {
-      readonly kind: 'server'
-      /**
-       * The URL to pass to clients that parse it themselves. TLS parameters are removed from it. If the URL
-       * has no host, the credentials are removed too.
-       */
-      readonly url: string
-      /**
-       * Whether a `host`, `port` or `path` parameter may make ioredis connect to a server other than `hosts`.
-       */
-      readonly redirected: boolean
-      /** The parameter `connectTimeout`. ioredis would read it from `url` as a string, and crash the process. */
-      readonly connectTimeoutMs: number | undefined
-    })
+  | (RedisAddressBase & { readonly kind: 'server' })
   | (RedisAddressBase & { readonly kind: 'socket'; readonly path: string })
   | (RedisAddressBase & { readonly kind: 'cluster' })
   | (RedisAddressBase & {
@@ -70,24 +61,14 @@ type RedisAddressKind = RedisAddress['kind']
 
 const DEFAULT_PORT = 6_379
 const SENTINEL_PORT = 26_379
+const MAX_CONNECT_TIMEOUT_MS = 999_999_999
 
-/**
- * The parameters that each kind of address accepts in addition to `REDIS_PARAMETERS`. Only the address of a
- * single server may have unknown parameters, which are passed to the client.
- */
-const EXTRA_PARAMETERS: Readonly<Record<Exclude<RedisAddressKind, 'server'>, readonly string[]>> = {
+const COMMON_PARAMETERS = ['username', 'password', 'family', 'connectTimeout', 'connectionName']
+const EXTRA_PARAMETERS: Readonly<Record<RedisAddressKind, readonly string[]>> = {
+  server: ['host', 'port', 'path'],
   socket: ['db'],
   cluster: [],
   sentinel: ['sentinelUsername', 'sentinelPassword'],
-}
-
-/**
- * The query parameters that are rejected, each with advice on what to write instead. Only ioredis reads these
- * parameters, so the same address would select different locks with different clients.
- */
-const REJECTED_PARAMETERS: Readonly<Record<string, string>> = {
-  db: 'write the database after the slash (…/2)',
-  keyPrefix: "use Holdfast's option keyPrefix",
 }
 
 /**
@@ -98,57 +79,69 @@ export function parseRedisAddress(parts: AddressParts): RedisAddress {
   const kind = kindOf(parts.scheme)
   const { tls, others, warnings } = readTls(parts, { required: /^(rediss|valkeys)/.test(parts.scheme) })
   rejectChannelBinding(others)
-  checkParameterNames(kind, others)
-  const commonFields = {
+  const settings = {
     store: 'redis',
-    ...resolveCredentials(parts, others),
+    ...resolveCredentials(kind, parts, others),
     // Redis cannot negotiate TLS, so the mode `prefer` is treated as requiring TLS.
     tls: tls?.mode === 'disable' || tls?.mode === 'allow' ? undefined : tls,
     tlsProfile: IOREDIS_PROFILES.find((name) => name === parameterValue(parts.parameters, 'tls')),
     family: parseIpFamily(others),
-    warnings: warnings.map((message) => ({ message })),
+    connectTimeoutMs: parseNumber(others, 'connectTimeout', MAX_CONNECT_TIMEOUT_MS),
+    connectionName: parameterValue(others, 'connectionName'),
+    warnings,
   } as const
-  if (kind === 'socket')
-    return { ...commonFields, ...parseSocketFields(parts, others, commonFields.tls), kind }
-  const hosts = parseServers(parts, kind === 'sentinel' ? SENTINEL_PORT : DEFAULT_PORT)
-  const scheme = commonFields.tls === undefined ? 'redis' : 'rediss'
-  const origin = `${kind === 'server' ? scheme : `${scheme}+${kind}`}://${hosts.map(formatHost).join(',')}`
-  const networkFields = { ...commonFields, hosts, display: origin + parts.path }
-  if (kind === 'sentinel')
-    return { ...networkFields, kind, ...parseSentinelFields(parts.path.slice(1), others) }
-  const database = parseDatabaseNumber(parts.path.slice(1))
-  if (kind === 'cluster') return { ...networkFields, kind, database }
+  const address = locate(kind, { ...parts, parameters: others }, settings)
+  const { display, database, hosts } = address
+  checkParameters(kind, others, { display, database, host: hosts[0]?.host, port: hosts[0]?.port })
+  return address
+}
+
+type Settings = Omit<RedisAddressBase, 'hosts' | 'database' | 'display'>
+
+/** Adds the servers and the database to the other settings of an address. */
+function locate(kind: RedisAddressKind, parts: AddressParts, settings: Settings): RedisAddress {
+  const { path, parameters } = parts
+  if (kind === 'socket') {
+    if (parts.hosts !== '' || path.length < 2)
+      throw invalidAddress('of a Unix socket must have the form unix:///path/to/redis.sock?db=0')
+    if (settings.tls !== undefined)
+      throw invalidAddress('asks for TLS, which Redis does not offer on a Unix socket')
+    return socketAddress(percentDecode(path), parameterValue(parameters, 'db') ?? '', settings)
+  }
+  const socketPath = kind === 'server' ? parameterValue(parameters, 'path') : undefined
+  if (socketPath !== undefined) return socketAddress(socketPath, path.slice(1), settings)
+  const database = kind === 'sentinel' ? 0 : parseDatabaseNumber(path.slice(1))
+  const hosts = parseServers(kind, parts)
+  const scheme = (settings.tls === undefined ? 'redis' : 'rediss') + (kind === 'server' ? '' : `+${kind}`)
+  const fields = {
+    ...settings,
+    hosts,
+    database,
+    display: `${scheme}://${hosts.map(formatHost).join(',')}${path}`,
+  }
+  if (kind === 'sentinel') return { ...fields, kind, ...parseSentinelFields(path.slice(1), parameters) }
+  if (kind === 'cluster') return { ...fields, kind }
   if (hosts.length > 1)
     throw invalidAddress('has several hosts, which need redis+sentinel:// or redis+cluster://')
-  const caveats = caveatWarnings(others, REDIS_PARAMETERS, { ...hosts[0], database })
-  const connectTimeout = parameterValue(others, 'connectTimeout')
-  const connectTimeoutMs = /^\d{1,9}$/.test(connectTimeout ?? '') ? Number(connectTimeout) : undefined
-  if (connectTimeout !== undefined && connectTimeoutMs === undefined)
-    caveats.push({ message: 'The parameter connectTimeout is ignored: write a number of milliseconds' })
-  const parameters = driverParameters(others, REDIS_PARAMETERS).filter(
-    ({ name }) => name !== 'connectTimeout',
-  )
-  const url = buildClientUrl({ ...parts, scheme, parameters }, commonFields)
-  const tlsWithServerName = commonFields.tls && withServerName(commonFields.tls, parts)
-  const redirected = others.some(({ name }) => ['host', 'port', 'path'].includes(name))
   return {
-    ...networkFields,
+    ...fields,
     kind,
-    database,
-    url,
-    redirected,
-    connectTimeoutMs,
-    tls: tlsWithServerName,
-    warnings: [...commonFields.warnings, ...caveats],
+    tls: settings.tls && withServerName(settings.tls, hosts[0]?.host ?? ''),
   }
+}
+
+function socketAddress(path: string, databaseText: string, settings: Settings): RedisAddress {
+  const database = parseDatabaseNumber(databaseText)
+  const display = `unix://${encodeURI(path)}${database > 0 ? `?db=${database}` : ''}`
+  return { ...settings, kind: 'socket', hosts: [], path, database, display }
 }
 
 /**
  * Returns the TLS settings with the host name added for SNI. Redis clients send no SNI name by default, but
  * some proxies need it to route the connection.
  */
-function withServerName(tls: Tls, parts: AddressParts): Tls {
-  const servername = serverNameOf(hostsOf(parts)[0]?.host ?? '')
+function withServerName(tls: Tls, host: string): Tls {
+  const servername = serverNameOf(host)
   return servername === undefined ? tls : { ...tls, options: { servername, ...tls.options } }
 }
 
@@ -158,46 +151,38 @@ function kindOf(scheme: string): RedisAddressKind {
   return /unix|socket/.test(scheme) ? 'socket' : 'server'
 }
 
-function checkParameterNames(kind: RedisAddressKind, parameters: readonly Parameter[]): void {
-  if (kind === 'server') {
-    for (const [name, remedy] of Object.entries(REJECTED_PARAMETERS))
-      if (parameters.some((parameter) => parameter.name === name))
-        throw invalidAddress(`has the parameter ${name}, which not every client reads: ${remedy}`)
-    return
-  }
-  const knownNames = [...EXTRA_PARAMETERS[kind], ...REDIS_PARAMETERS.consumed]
-  const unknownParameter = parameters.find(({ name }) => !knownNames.includes(name))
-  if (unknownParameter !== undefined)
-    throw invalidAddress(
-      `has ${unknownParameter.label}, which is unknown: expected ${knownNames.join(', ')} or a TLS parameter`,
-    )
+/** Any unknown parameter may be another tool's way to select a database or a prefix, so it is refused. */
+function checkParameters(kind: RedisAddressKind, parameters: readonly Parameter[], place: Place): void {
+  checkPlace(parameters, place)
+  const knownNames = [...EXTRA_PARAMETERS[kind], ...COMMON_PARAMETERS]
+  const unknown = parameters.find(
+    (parameter) => !knownNames.includes(parameter.name) && !namesPlace(parameter),
+  )
+  if (unknown === undefined) return
+  const remedy = `pass a client of your own to createHoldfast(), or use the option keyPrefix. Holdfast reads only ${knownNames.join(', ')} and the TLS parameters`
+  throw ignoredParameter(unknown, place.display, remedy)
 }
 
 /** Returns the credentials. As in ioredis, those before the `@` take precedence over query parameters. */
-function resolveCredentials(parts: AddressParts, parameters: readonly Parameter[]): Credentials {
-  const { user, password } = credentialsOf(parts)
+function resolveCredentials(
+  kind: RedisAddressKind,
+  parts: AddressParts,
+  parameters: readonly Parameter[],
+): Credentials {
+  // A URL parser drops tabs and line breaks, so other programs log in to a single server without them.
+  const login = kind === 'server' ? parts.login?.replace(/[\t\r\n]/g, '') : parts.login
+  const { user, password } = credentialsOf({ ...parts, login })
   return {
     username: nonEmpty(user) ?? parameterValue(parameters, 'username'),
     password: nonEmpty(password) ?? parameterValue(parameters, 'password'),
   }
 }
 
-/**
- * Builds the URL to pass to the client library. Credentials that are written entirely before the `@` are
- * copied as they are. Re-encoding them would turn a stray line break into `%0A`, which the client library
- * would no longer strip from the password.
- */
-function buildClientUrl(parts: AddressParts, { username = '', password }: Credentials): string {
-  // Leave the credentials out if the URL has no host. Including them would require adding a host, and ioredis
-  // would then ignore the `host` query parameter.
-  if (parts.hosts === '') return joinAddress({ ...parts, login: undefined })
-  const urlCredentials = credentialsOf(parts)
-  const urlHasAllCredentials =
-    nonEmpty(urlCredentials.password) === password && (urlCredentials.user ?? '') === username
-  const login = urlHasAllCredentials
-    ? parts.login
-    : [username, password ?? ''].map(encodeURIComponent).join(':')
-  return joinAddress({ ...parts, login })
+function parseNumber(parameters: readonly Parameter[], name: string, max: number): number | undefined {
+  const text = parameterValue(parameters, name)
+  if (text === undefined) return undefined
+  if (/^\d+$/.test(text) && Number(text) <= max) return Number(text)
+  throw new TypeError(`The value of the parameter ${name} is invalid: expected a whole number up to ${max}`)
 }
 
 function parseIpFamily(parameters: readonly Parameter[]): number | undefined {
@@ -208,29 +193,18 @@ function parseIpFamily(parameters: readonly Parameter[]): number | undefined {
   return Number(family)
 }
 
-function parseServers(parts: AddressParts, defaultPort: number): Host[] {
-  return hostsOf(parts).map(({ host, port }, i) => {
-    // Reject a port without a host. In `redis://:1234`, the digits are more likely a password than a port.
-    if (host === '' && port !== undefined) throw invalidHost(i)
-    return { host: nonEmpty(host) ?? 'localhost', port: port ?? defaultPort }
+/** As in ioredis, parameters supply a single server's host and port if the address has none. */
+function parseServers(kind: RedisAddressKind, parts: AddressParts): Host[] {
+  const parameters = kind === 'server' ? parts.parameters : []
+  const defaultPort =
+    parseNumber(parameters, 'port', MAX_PORT) ?? (kind === 'sentinel' ? SENTINEL_PORT : DEFAULT_PORT)
+  return hostsOf(parts).map(({ host, port = defaultPort }, i) => {
+    // In `redis://:1234`, the digits are more likely a password than a port.
+    if (host === '' && parts.hosts !== '') throw invalidHost(i)
+    const name = nonEmpty(host) ?? parameterValue(parameters, 'host')
+    if (name === undefined) throw missingHost()
+    return { host: name, port }
   })
-}
-
-function parseSocketFields(
-  { hosts, path }: AddressParts,
-  parameters: readonly Parameter[],
-  tls: Tls | undefined,
-): Pick<RedisAddressBase, 'hosts' | 'database' | 'display'> & { readonly path: string } {
-  if (hosts !== '' || path.length < 2)
-    throw invalidAddress('of a Unix socket must have the form unix:///path/to/redis.sock?db=0')
-  if (tls !== undefined) throw invalidAddress('asks for TLS, which Redis does not offer on a Unix socket')
-  const database = parseDatabaseNumber(parameterValue(parameters, 'db') ?? '')
-  return {
-    hosts: [],
-    path: percentDecode(path),
-    database,
-    display: `unix://${path}${database > 0 ? `?db=${database}` : ''}`,
-  }
 }
 
 function parseSentinelFields(

@@ -1,14 +1,16 @@
-import type { AddressWarning } from './parameters.js'
-import { invalidAddress, percentDecode } from './syntax.js'
+import { invalidAddress, MOVE_ADVICE, percentDecode, VARIABLE_REFERENCE } from './syntax.js'
 
 /** A parsed `sqlite:` address. */
 export interface SqliteAddress {
   readonly store: 'sqlite'
   readonly display: string
-  readonly warnings: readonly AddressWarning[]
   /** The absolute path of the file. Symbolic links are not resolved. */
   readonly path: string
 }
+
+const UNEXPANDED =
+  'has a reference to a variable that was not expanded, so the locks have been in a file with that very name. ' +
+  `To keep them there, percent-encode the absolute path, as in sqlite:///var/%24NAME.db. ${MOVE_ADVICE}`
 
 /** Patterns for text that is not the path of a file, each with its error text. The first match is used. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
@@ -19,16 +21,16 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/\?/, 'has parameters, but sqlite: takes only a path'],
   [/\s#/, 'ends with a comment: put the comment on a line of its own'],
   [/^~[^/\\]/, "begins with another user's home folder: write the absolute path"],
-  [/^(\$|%\w+%)/, 'has a reference to a variable that was not expanded'],
+  ...[/^(\$|%\w+%)/, VARIABLE_REFERENCE, /^(?!\/{3}).*%[A-Z_]{3}\w*%/].map(
+    (pattern) => [pattern, UNEXPANDED] as const,
+  ),
+  [
+    /^(\/{3})?[a-z]:(?![/\\])/i,
+    'has no slash after its drive letter, so the file has been in the working folder of each program. If the path has lost its backslashes, write it as sqlite:C:/locks/app.db',
+  ],
   [/^\s/, 'has white space before its path'],
   [/(^~|[/\\]|(^|[/\\])\.\.?)$/, 'names a folder, but must name a file: write sqlite:./locks.db'],
 ]
-
-/** A path such as `C:locks.db` is valid, but relative. */
-const LOST_BACKSLASHES: AddressWarning = {
-  message:
-    'The path has no slash after its drive letter, so programs in different folders do not share locks. If it has lost its backslashes, write it as sqlite:C:/locks/app.db',
-}
 
 /**
  * Parses the text after `sqlite:`. It is a literal path, except that `~/` is the home folder. In the URL form
@@ -44,6 +46,5 @@ export function parseSqliteAddress(text: string): SqliteAddress {
   const path = process
     .getBuiltinModule('node:path')
     .resolve(home === undefined ? literal : home + literal.slice(1))
-  const warnings = /^[a-z]:(?![/\\])/i.test(literal) ? [LOST_BACKSLASHES] : []
-  return { store: 'sqlite', display: `sqlite:${path}`, warnings, path }
+  return { store: 'sqlite', display: `sqlite:${path}`, path }
 }

@@ -34,9 +34,18 @@ export interface Host {
 /** Matches the names of parameters whose values are secret. */
 export const SECRET_NAME: RegExp = /pass|pwd|secret|token|key|credential/i
 
+/**
+ * Matches what a shell, Kubernetes or a template would have replaced: `${NAME}`, `$(NAME)`, `$NAME` and `{{ name }}`. It
+ * does not match PostgreSQL's `$user`, or a database name such as `account$default`, which some hosted services assign.
+ */
+export const VARIABLE_REFERENCE: RegExp = /\$[{(]|\{\{|(?<![a-z\d])\$(?!user\b)[a-z_]/i
+
+/** The last sentence of an error about a setting whose correction can move the locks. */
+export const MOVE_ADVICE = 'To move the locks, first stop all programs that share them'
+
 const ADDRESS_PATTERN = /^([^:]*):\/\/(?:([^/?]*)@)?([^/?@]*)(\/[^?]*)?(?:\?(.*))?$/s
 const HOST_PATTERN = /^(?:\[([0-9a-f:.]+)\]|([^:[\]=&;]*))(?::(\d{1,5}))?$/i
-const MAX_PORT = 65_535
+export const MAX_PORT = 65_535
 /**
  * Matches one white space character. The zero-width space is listed separately, because `\s` does not include
  * it.
@@ -101,6 +110,13 @@ export function splitAddress(text: string): AddressParts {
   if (SETTING_IN_HOST_LIST.test(`${login ?? ''}@${hosts}`))
     throw invalidAddress('has settings in its host list: write user:password@host:port?name=value')
   if (/[\r\n]/.test(path)) throw invalidAddress('contains a line break')
+  // A password may contain anything, and so may the text that follows an unencoded `&` in one.
+  const settings = parameters.filter(({ name, label }) => label.endsWith(name) && !SECRET_NAME.test(name))
+  if ([hosts, path, ...settings.map(({ raw }) => raw)].some((part) => VARIABLE_REFERENCE.test(part)))
+    throw invalidAddress(
+      'has a reference to a variable that was not expanded, so any locks have been under that very name. ' +
+        `To keep them there, write %24 for $ and %7B for {. ${MOVE_ADVICE}`,
+    )
   return {
     scheme: scheme.toLowerCase(),
     login,
@@ -182,6 +198,14 @@ export function hostsOf({
 export function invalidHost(index: number): TypeError {
   const expected = `host:port or [IPv6]:port with a port from 1 to ${MAX_PORT}`
   return invalidAddress(`has an invalid host (number ${index + 1}): expected ${expected}. ${ENCODING_HINT}`)
+}
+
+/** Creates the error for an address without a host, which is what an unset variable leaves. */
+export function missingHost(): TypeError {
+  return invalidAddress(
+    "has no host, perhaps because a variable is not set. The locks have been on each machine's own server. " +
+      `To keep them there, write localhost as the host. ${MOVE_ADVICE}`,
+  )
 }
 
 /** Formats a host as `host:port`, with brackets around an IPv6 address. */

@@ -1,4 +1,3 @@
-import type { AddressWarning } from './parameters.js'
 import {
   credentialsOf,
   percentDecode,
@@ -6,6 +5,7 @@ import {
   hostsOf,
   invalidAddress,
   invalidHost,
+  MOVE_ADVICE,
   type Host,
   type AddressParts,
 } from './syntax.js'
@@ -15,7 +15,6 @@ import { rejectMisplacedParameters } from './tls.js'
 export interface ZooKeeperAddress {
   readonly store: 'zookeeper'
   readonly display: string
-  readonly warnings: readonly AddressWarning[]
   readonly servers: readonly Host[]
   readonly tls: boolean
   /** The user name, or undefined if the address has no credentials. */
@@ -28,7 +27,16 @@ export interface ZooKeeperAddress {
 /** The ports that ZooKeeper's documentation uses for `clientPort` and `secureClientPort`. */
 const DEFAULT_PORTS = { plain: 2_181, tls: 2_281 }
 const DEFAULT_ROOT = '/holdfast'
-const SINGLE_PATH_HINT = 'write the path once, after the last server (zookeeper://a:2181,b:2181/locks)'
+/** Likely mistakes in a root, each with its description and its percent-encoded form. */
+const ROOT_MISTAKES: readonly (readonly [RegExp, string, string])[] = [
+  [
+    /,|\s\S+:\d+/,
+    'seems to contain a server, but the path comes once, after the last server',
+    '%2C for a comma, and %20 for a space',
+  ],
+  [/[\s\u200B]\/?$/, 'ends in white space', '%20 for a space'],
+  [/["';]$/, 'ends in a quote or semicolon', '%22, %27 or %3B'],
+]
 
 /**
  * Parses `zookeeper://user:password@a:2181,b:2181/locks`, or `zookeepers://…` for TLS.
@@ -53,7 +61,6 @@ export function parseEnsembleAddress(parts: AddressParts): ZooKeeperAddress {
   return {
     store: 'zookeeper',
     display,
-    warnings: rootWarnings(parts.fullPath),
     servers,
     tls,
     user,
@@ -62,32 +69,21 @@ export function parseEnsembleAddress(parts: AddressParts): ZooKeeperAddress {
   }
 }
 
-/**
- * Returns the path of the ZooKeeper node under which locks are stored. A likely typo, such as a trailing space,
- * is not corrected, because processes that run an earlier release may hold locks under the path as written.
- */
+/** Returns the path of the ZooKeeper node under which locks are stored. Correcting a typo would move them, so it is refused. */
 function rootOf({ fullPath: path }: AddressParts): string {
   // ZooKeeper refuses these in a path.
   if (/[\t\r\n\uFEFF]/.test(path))
     throw invalidAddress('has a line break, tab or byte order mark in its root: remove it')
+  const [, mistake, escapes] = ROOT_MISTAKES.find(([pattern]) => pattern.test(path)) ?? []
+  if (mistake !== undefined)
+    throw invalidAddress(
+      `has a root that ${mistake}. The locks have been under the root as it is written. ` +
+        `To keep them there, write ${String(escapes)}. ${MOVE_ADVICE}`,
+    )
   const root = percentDecode(path).replace(/\/$/, '')
   if (root === '') return DEFAULT_ROOT
   const segments = root.split('/').slice(1)
   if (segments.some((name) => ['', '.', '..'].includes(name)))
     throw invalidAddress('must end with a path like /locks or /team/locks, with no empty, . or .. segments')
   return root
-}
-
-function rootWarnings(path: string): AddressWarning[] {
-  if (/,|:\d+\//.test(path)) return [{ message: `The root seems to contain a server: ${SINGLE_PATH_HINT}` }]
-  if (/[\s\u200B]\/?$/.test(path))
-    return [
-      {
-        message:
-          'The final white space is treated as part of the root path: remove it, or write %20 for a space',
-      },
-    ]
-  return /["';]$/.test(path)
-    ? [{ message: 'The final quote or semicolon is treated as part of the root path' }]
-    : []
 }

@@ -5,7 +5,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { cleanTable, nameWarnings, prefixWarning } from '../../../cli/src/env-files.js'
+import {
+  checkPrefixVariable,
+  checkVariableNames,
+  cleanTable,
+  missingAddress,
+} from '../../../cli/src/env-files.js'
 import { readUrlFile } from '../../../cli/src/url-file.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { holdfast, PROGRAM, RunningProcess } from './shell.js'
@@ -105,34 +110,60 @@ describe('HOLDFAST_PREFIX', () => {
     ['\u00a0app:', 'white space'],
     ['app:\u200b', 'an invisible character'],
     ['app: # production', 'a comment'],
-  ] as const)('with the value %j causes a warning that the prefix contains %s', ([prefix, leftover]) => {
-    expect(prefixWarning(prefix, true)).toContain(leftover)
+    ['\ufeffapp:', 'an invisible character'],
+    ...['${STAGE}:', 'app$STAGE:', '$(STAGE):', '%STAGE%:', '{{ stage }}:'].map(
+      (text) => [text, 'not expanded'] as const,
+    ),
+  ] as const)('with the value %j is refused, and the error says "%s"', ([prefix, leftover]) => {
+    expect(() => checkPrefixVariable(prefix)).toThrow(leftover)
   })
 
-  test('causes no warning for an ordinary prefix, and --prefix allows a trailing space but warns about a carriage return', () => {
-    for (const prefix of ['', 'app:', '{app}#1:', "joe's app:", 'größe/'])
-      expect(prefixWarning(prefix, true)).toBeUndefined()
-    expect(prefixWarning('app ', false)).toBeUndefined()
-    expect(prefixWarning('app:\r', false)).toContain('--prefix contains')
-  })
+  test.for(['', 'app:', '{app}#1:', "joe's app:", 'größe/', 'us$:', '100%:', 'می\u200cشود:'])(
+    'may be %j',
+    (prefix) => {
+      expect(() => checkPrefixVariable(prefix)).not.toThrow()
+    },
+  )
 
-  test('keeps a carriage return in the prefix and warns about it, so that existing key names do not change', async () => {
-    const { code, err } = await withEnv({ HOLDFAST_PREFIX: 'app:\r' }, 'latch', 'set', 'parts', '1')
-    expect(code).toBe(0)
-    expect(err).toContain("HOLDFAST_PREFIX contains a carriage return (Windows line ending): 'app:\\u{d}'")
+  test('with a carriage return changes nothing, and --prefix reaches the locks under that prefix', async () => {
+    const env = { HOLDFAST_PREFIX: 'app:\r' }
+    const refused = await withEnv(env, 'latch', 'set', 'parts', '1')
+    expect(refused.code).toBe(64)
+    expect(refused.err).toMatch(/carriage return.*under the prefix 'app:\\u\{d\}'.*--prefix/)
+    expect(await server.send('KEYS', '*parts*')).toEqual([])
+    const { code, err } = await withEnv(env, 'latch', 'set', 'parts', '1', '--prefix', 'app:\r')
+    expect([code, err]).toEqual([0, expect.stringContaining('--prefix contains an invisible character')])
     expect(await server.send('KEYS', '*app:\rparts*')).not.toEqual([])
   })
 })
 
-test('an environment variable with a malformed name is ignored, with a warning that omits its value', async () => {
+test('an environment variable with a malformed name is refused, and the error omits its value', async () => {
   const { code, err } = await withEnv({ '\ufeffHOLDFAST_PREFIX': SECRET }, 'show', 'free')
-  expect(code).toBe(1)
-  expect(err).toMatch(/HOLDFAST_PREFIX is not set.*byte order mark\n.*no prefix/)
+  expect(code).toBe(64)
+  expect(err).toMatch(/HOLDFAST_PREFIX is not set.*byte order mark/)
   expect(err).not.toContain(SECRET)
-  expect(nameWarnings({ 'HOLDFAST_URL ': ADDRESS, 'export HOLDFAST_TABLE': 'a' })).toHaveLength(2)
-  expect(String(nameWarnings({ '\ufffd\ufffdH': '' }))).toContain('UTF-16')
-  expect(nameWarnings({ 'HOLDFAST_URL ': ADDRESS, HOLDFAST_URL: ADDRESS })).toEqual([])
+  for (const name of ['HOLDFAST_URL ', 'export HOLDFAST_TABLE'])
+    expect(() => checkVariableNames({ [name]: 'a' }, '')).toThrow('correct its name')
+  expect(() => checkVariableNames({ 'HOLDFAST_URL ': ADDRESS, HOLDFAST_URL: ADDRESS }, '')).not.toThrow()
+  expect(missingAddress({ '\ufffd\ufffdH': '' }).message).toContain('UTF-16')
 })
+
+test('HOLDFAST_KEY_PREFIX is refused, because the command would use other locks than intended', async () => {
+  const { code, out, err } = await withEnv({ HOLDFAST_KEY_PREFIX: 'app:' }, 'run', 'x', '--', 'echo', 'ran')
+  expect([code, out, err]).toEqual([64, '', expect.stringContaining('name it HOLDFAST_PREFIX')])
+})
+
+test.for(['run x -- echo ran', 'ls', 'doctor'])('`holdfast %s` needs an address', async (args) => {
+  const { code, out, err } = await withEnv({ HOLDFAST_URL: undefined }, ...args.split(' '))
+  expect([code, out, err]).toEqual([64, '', expect.stringContaining('Set HOLDFAST_URL')])
+})
+
+test.for(['--help', 'run --help', '--version', 'completion bash'])(
+  '`holdfast %s` needs no address',
+  async (args) => {
+    expect(await withEnv({ HOLDFAST_URL: undefined }, ...args.split(' '))).toMatchObject({ code: 0, err: '' })
+  },
+)
 
 test('HOLDFAST_TABLE is stripped of white space and quotes, and ignored if empty', () => {
   for (const value of ['app.locks', 'app.locks\r', ' "app.locks"\r', "'app.locks'"])
@@ -195,7 +226,6 @@ test.for([
   [{ HOLDFAST_FENCING_TOKENS: 'clock' }, '-n', /^$/, /^\n$/],
   [{ HOLDFAST_FENCING_TOKENS: '' }, '--fenced', /^$/, /^1\n$/],
   [{ HOLDFAST_FENCING_TOKENS: '"clock"\r' }, '--fenced', /^$/, /^\d{16}\n$/],
-  [{ HOLDFAST_KEY_PREFIX: 'app:' }, '-n', /HOLDFAST_KEY_PREFIX is ignored/, /^\n$/],
   [{ HOLDFAST_KEY_PREFIX: 'app:' }, '--prefix app:', /^$/, /^\n$/],
 ] as const)(
   'with %j, `run %s` warns only of a setting that it lacks',

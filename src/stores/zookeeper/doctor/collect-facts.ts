@@ -24,13 +24,11 @@ export async function collectFacts(config: SessionConfig, timeoutMs: number): Pr
   // Open only one connection at a time to each server, so that the probes alone cannot exhaust maxClientCnxns.
   const hosts = await Promise.all(address.servers.map((server) => probeHost(server, probeOptions)))
   const sessionFacts = await toProbeResult(collectSessionFacts(config, timeoutMs))
-  const pathWarnings = address.warnings.map(({ message }) => message)
   return {
     ensemble: {
       servers: hosts.flat(),
       session: sessionFacts,
       path: address.root,
-      pathWarnings,
       user: address.user,
     },
   }

@@ -37,11 +37,15 @@ describe('parseAddress returns the parts that an address was built from', () => 
       fc.property(fc.record({ user: word, password: word, database: word }), server, (names, host) => {
         const rest = `://${login(names.user, names.password)}@${formatHost(host)}/${encodeURIComponent(names.database)}`
         expect(parse(`mariadb${rest}`)).toMatchObject({ store: 'mysql', ...names, ...host })
-        expect(parse(`postgresql${rest}`)).toMatchObject({
-          ...host,
-          database: names.database,
-          url: `postgres${rest}`,
-        })
+        // pg decodes a database name with `decodeURI`, which leaves these characters encoded.
+        if (/[#$&+,/:;=?@]/.test(names.database))
+          expect(() => parse(`postgresql${rest}`)).toThrow('pg does not decode')
+        else
+          expect(parse(`postgresql${rest}`)).toMatchObject({
+            ...host,
+            database: names.database,
+            url: `postgres${rest}`,
+          })
       }),
     )
   })
@@ -64,11 +68,15 @@ describe('parseAddress returns the parts that an address was built from', () => 
 })
 
 it.each([
-  ['redis://', { kind: 'server', hosts: [at('localhost', 6379)], tls: undefined, database: 0 }],
-  ['valkeys://me:s%40t@db:7000/12', { username: 'me', password: 's@t', url: 'rediss://me:s%40t@db:7000/12' }],
+  ['redis://localhost', { kind: 'server', hosts: [at('localhost', 6379)], tls: undefined, database: 0 }],
+  ['valkeys://me:s%40t@db:7000/12', { username: 'me', password: 's@t', display: 'rediss://db:7000/12' }],
   ['redis://:only@[::1]:7000', { username: undefined, password: 'only', hosts: [at('::1', 7000)] }],
-  ['redis://a?username=me&password=p@ss&connectionName=x', { url: 'redis://me:p%40ss@a?connectionName=x' }],
-  ['redis://:first@a?password=second&family=0', { password: 'first', family: 0, url: 'redis://:first@a' }],
+  [
+    'redis://a?username=me&password=p@ss&connectionName=x',
+    { username: 'me', password: 'p@ss', connectionName: 'x' },
+  ],
+  ['redis://:first@a?password=second&family=0', { password: 'first', family: 0 }],
+  ['redis://me\r:pw%0D\r@a', { username: 'me', password: 'pw\r' }],
   [
     'redis+sentinel://a,b:26380/pay%2Fments/3?sentinelUsername=s&sentinelPassword=p%26w',
     {
@@ -76,23 +84,23 @@ it.each([
       sentinel: { username: 's', password: 'p&w' },
     },
   ],
-  ['redis://a?connectTimeout=500&x=1', { url: 'redis://a?x=1', connectTimeoutMs: 500, warnings: [] }],
-  ['redis://a?connectTimeout=5s', { url: 'redis://a', connectTimeoutMs: undefined, warnings: [{}] }],
+  ['redis://a?connectTimeout=500', { connectTimeoutMs: 500 }],
   ['mysql://me\r@a?password=pw\r&x=1', { user: 'me\r', password: 'pw\r' }],
   ['zookeeper://a\r\nb', { servers: [at('a', 2181), at('b', 2181)] }],
   ['valkey+cluster://a/2', { kind: 'cluster', database: 2 }],
   ['unix://me:pw@/run/my%20redis.sock?db=2', { path: '/run/my redis.sock', database: 2, password: 'pw' }],
   ['redis+unix:///run/r.sock', { kind: 'socket', path: '/run/r.sock', database: 0 }],
-  ['postgres://', { host: undefined, port: undefined, database: undefined, tls: undefined }],
-  ['jdbc:postgresql://a/d?user=me@corp&ApplicationName=x&x=1', { url: 'postgres://a/d?user=me@corp&x=1' }],
+  ['postgres:///d', { host: undefined, port: undefined, database: 'd', tls: undefined }],
+  [
+    'jdbc:postgresql://a/d?user=me@corp&ApplicationName=my app',
+    { url: 'postgres://a/d?user=me@corp&ApplicationName=my%20app' },
+  ],
   ['mysql2://%2Ftmp%2Fs/d', { store: 'mysql', host: '/tmp/s', database: 'd' }],
   ['jdbc:mysql://a?user=me&password=123&database=d', { user: 'me', password: '123', database: 'd' }],
-  ['mysql://me:pw@a/d?user=other&password=x&database=e', { user: 'me', password: 'pw', database: 'd' }],
+  ['mysql://me:pw@a/d?user=other&password=x&database=d', { user: 'me', password: 'pw', database: 'd' }],
   ['zookeeper://a/', { servers: [at('a', 2181)], root: '/holdfast', user: undefined }],
   ['zookeeper://a\r\n', { servers: [at('a', 2181)], root: '/holdfast' }],
   ['zookeepers://a/locks/', { servers: [at('a', 2281)], root: '/locks', tls: true }],
-  ['zookeeper://a/locks ', { root: '/locks ' }],
-  ['zookeeper://a/locks,b:2181/locks', { root: '/locks,b:2181/locks' }],
   ['zookeeper://a/locks%20', { root: '/locks ' }],
   ['zookeeper://a/locks%2Cb:2181/locks', { root: '/locks,b:2181/locks' }],
 ])('parseAddress() returns the expected parts for the address %j', (text, expected) => {
@@ -117,7 +125,7 @@ it('parseAddress() ignores quotes and white space around an address, but never a
       const pasted = before + open + cased + close + after
       if (!text.endsWith('/locks') || close !== '' || after === '') expect(parse(pasted)).toEqual(parse(text))
       else if (/[\t\r\n\uFEFF]/.test(after)) expect(() => parse(pasted)).toThrow(/in its root: remove it/)
-      else expect(parse(pasted)).toMatchObject({ root: `/locks${after}`, warnings: [expect.anything()] })
+      else expect(() => parse(pasted)).toThrow(/ends in white space/)
     }),
     { numRuns: 500 },
   )
@@ -148,12 +156,12 @@ it.each([
   ['postgres://a:1,b:2/x', /several hosts.*give only the primary/],
   ['redis://a/-1', /database as a number/],
   ['redis+sentinel://a/x/y', /database as a number/],
-  ['redis://a?db=2', /parameter db, which not every client reads/],
-  ['redis://a/0?family=6&keyPrefix=app:', /parameter keyPrefix, .*: use Holdfast's option keyPrefix/],
+  ['redis://a?connectTimeout=5s', /connectTimeout is invalid: expected a whole number/],
+  ['redis://a?port=65536', /port is invalid: expected a whole number up to 65535/],
+  ['redis+cluster://a,,b', /invalid host \(number 2\)/],
+  ['postgres://a/d%2Fe', /pg does not decode/],
   ['redis://a?family=5', /family is invalid: expected 0, 4 or 6/],
   ['redis+sentinel://a/', /must name the primary/],
-  ['redis+sentinel://a/x?timeout=1', /parameter timeout, which is unknown: expected sentinelUsername/],
-  ['redis+cluster://a?x=1', /parameter x, which is unknown/],
   ['redis://:se#cret@a', /write %23 for #/],
   ['redis+sentinel://me:12?cret@a/x', /%3F for \?/],
   ['postgres://user:a/b@host/x', /%2F for \//],
@@ -169,41 +177,13 @@ it.each([
   expect(() => parse(text)).toThrow(TypeError)
 })
 
-it.each<readonly [string, NodeJS.ProcessEnv, RegExp]>([
-  [
-    'postgres://a/d?search_path=billing',
-    {},
-    /search_path is ignored by every driver except postgres.js.*options=/,
-  ],
-  ['postgres://a/d?dbname=e', {}, /dbname is ignored by every driver except postgres.js.*after the slash/],
-  ['postgres://a/d?schema=billing', {}, /schema is ignored.*table option/],
-  ['postgres://a/d%2Fe', {}, /pg does not decode/],
-  ['mysql://a/d?table=locks', {}, /table is ignored.*--table/],
-  ['mysql://a/d?socket=/tmp/s', {}, /socket is ignored.*%2F/],
-  ['mysql://a/d?socketPath=/tmp/s', {}, /socketPath is ignored by every driver except mysql2/],
-  ['redis://a?port=7000', {}, /port is ignored unless the driver is ioredis/],
-  ['zookeeper://a/locks,b/locks', {}, /root seems to contain a server/],
-  ['zookeeper://a:2181/locks,b:2181/locks', {}, /write the path once/],
-  ['zookeeper://a:2181/locks, [::1]:2181', {}, /write the path once/],
-  ['zookeeper://a/locks /', {}, /white space is treated as part of the root/],
-  ['"zookeeper://a/locks "', {}, /white space is treated as part of the root/],
-  ['zookeeper://a/locks"', {}, /quote or semicolon is treated as part of the root/],
-  ...['/var/locks', './locks', 'C:\\locks', 'locks.db'].map(
-    (path) => [`memory:${path}`, {}, /looks like a path/] as const,
-  ),
-])('parseAddress() warns about the address %s with the environment %j', (text, env, warning) => {
-  expect(parseAddress(text, env).warnings).toMatchObject([
-    { message: expect.stringMatching(warning) as unknown },
-  ])
-})
-
 it.each([
-  'postgres://a/d?schema=public&pgbouncer=true&dbname=d&options=-csearch_path%3Dbilling',
-  'mysql://a/d?database=d&port=3306',
-  'redis://a?family=0',
-  'memory:tests',
-])('parseAddress() does not warn about the address %s', (text) => {
-  expect(parse(text).warnings).toEqual([])
+  ['mysql://localhost/d?socket=/tmp/s', /ignores the parameter socket.*socketPath/],
+  ...['/var/locks', './locks', 'C:\\locks', 'locks.db'].map(
+    (path) => [`memory:${path}`, /looks like a path/] as const,
+  ),
+] as const)('parseAddress() warns about the address %s', (text, warning) => {
+  expect(parse(text)).toMatchObject({ warnings: [expect.stringMatching(warning)] })
 })
 
 it.each([
@@ -223,7 +203,11 @@ it.each([
 
 it('parseAddress() ignores the line endings of the variables that an address was built from', () => {
   const template = fc.constantFrom(
-    ...['redis://a~.b~:1~/2~?family=4~&x=1~', 'redis+cluster://a~:1~,[::1~]:2~', 'zookeeper://a~-1:1~/locks'],
+    ...[
+      'redis://a~.b~:1~/2~?family=4~&connectionName=x~',
+      'redis+cluster://a~:1~,[::1~]:2~',
+      'zookeeper://a~-1:1~/locks',
+    ],
     ...['postgres://a~:1~/d~?sslrootcert=/ca~&sslmode=require~', 'mysql://a~:1~/d~'],
   )
   const endings = fc.array(fc.constantFrom('', '\r', '\n', '\r\n'), { minLength: 7 })

@@ -33,7 +33,7 @@ function printed(text: string): string {
   try {
     const address = parseAddress(text, {})
     if ('tls' in address && typeof address.tls === 'object') checkCertificates(address.tls)
-    return inspect([address.display, address.warnings])
+    return inspect([address.display, 'warnings' in address && address.warnings])
   } catch (error) {
     expect(error).toBeInstanceOf(TypeError)
     return inspect(error, { depth: null })

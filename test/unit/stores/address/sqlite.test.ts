@@ -39,16 +39,19 @@ test.for([
   expect(() => describeAddress(address)).toThrow(reason)
 })
 
-test.for([
-  ['sqlite:C:locksapp.db', 1],
-  ['sqlite:///c:app.db', 1],
-  ['sqlite:C:\\locks\\app.db', 0],
-  ['sqlite:///C:/locks/app.db', 0],
-  ['sqlite:./C:locksapp.db', 0],
-] as const)('%j has %i warnings of lost backslashes', ([address, count]) => {
-  const { warnings } = parseAddress(address)
-  expect(warnings.filter(({ message }) => message.includes('backslashes'))).toHaveLength(count)
-})
+test.for(['sqlite:C:locksapp.db', 'sqlite:///c:app.db'])(
+  'refuses %j, which has lost its backslashes',
+  (address) => {
+    expect(() => parseAddress(address)).toThrow('backslashes')
+  },
+)
+
+test.for(['sqlite:C:\\locks\\app.db', 'sqlite:///C:/locks/app.db', 'sqlite:./C:locksapp.db'])(
+  'accepts the drive letter in %j',
+  (address) => {
+    expect(describeAddress(address).display).toMatch(/C:.*app\.db$/)
+  },
+)
 
 test('refuses any text with a TypeError, or reads the same path from its file URL', () => {
   const unit = fc.constantFrom('a', 'é', '/', '.', '~', ' ', '%', '20', '#', '?', '\0', '$')

@@ -93,8 +93,9 @@ it.each([
 })
 
 it('parseAddress() warns about a TLS parameter that it ignores', () => {
-  const { warnings } = parseAddress('postgres://a/d?sslmode=require&sslcrl=revoked.pem', {})
-  expect(warnings).toEqual([{ message: 'Holdfast does not support the parameter sslcrl, and ignores it' }])
+  expect(parseAddress('postgres://a/d?sslmode=require&sslcrl=revoked.pem', {})).toMatchObject({
+    warnings: ['Holdfast does not support the parameter sslcrl, and ignores it'],
+  })
 })
 
 it('parseAddress() reads sslcert as the CA certificate only in Prisma addresses', () => {

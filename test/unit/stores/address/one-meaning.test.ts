@@ -1,0 +1,128 @@
+/** An address selects the locks that it says, or is refused. Nothing here connects. */
+import fc from 'fast-check'
+import { afterEach, expect, it, vi } from 'vitest'
+import { createHoldfast, describeAddress } from '../../../../src/index.js'
+
+afterEach(() => vi.unstubAllEnvs())
+
+/** Returns the place that an address selects. */
+function placeOf(address: string, env: Record<string, string> = {}, table?: string): string {
+  for (const name of ['PGHOST', 'PGPORT', 'PGDATABASE', 'PGOPTIONS']) vi.stubEnv(name, env[name])
+  void createHoldfast(address, { table }).close()
+  return describeAddress(address).display
+}
+
+it.for([
+  ['redis://a?db=2', /parameter db,.*have been in redis:\/\/a:6379\..*database after the slash/],
+  ['redis://a/1?dbindex=2', /parameter dbindex,.*have been in redis:\/\/a:6379\/1\./],
+  ['redis+sentinel://a/main/1?database=2', /parameter database,.*database after the slash/],
+  ['redis://a?host=b', /parameter host,.*host after the \/\//],
+  ['redis://a:1?port=2', /parameter port,.*host:port/],
+  ['redis://a?keyPrefix=app:', /parameter keyPrefix,.*--prefix/],
+  ['redis://a?fencingTokens=clock', /parameter fencingTokens,.*--fencing-tokens/],
+  ['redis://a?namespace=app', /parameter namespace,.*have been in redis:\/\/a:6379\..*option keyPrefix/],
+  ['redis://a?monitor=false', /parameter monitor,.*reads only host, port/],
+  ['redis+sentinel://a/x?timeout=1', /parameter timeout,.*reads only sentinelUsername/],
+  ['redis+cluster://a?x=1', /parameter x,/],
+  ['unix:///r.sock?virtual_host=2', /parameter virtual_host,/],
+  ['postgres://a/d?dbname=e', /parameter dbname,.*have been in postgres:\/\/a:5432\/d, unless postgres.js/],
+  ['postgres://a?database=e', /parameter database,.*database after the slash/],
+  ['postgres://a/d?table=locks', /parameter table,.*postgres:\/\/a:5432\/d\..*--table/],
+  ['postgres://a/d?key_prefix=app:', /parameter key_prefix,.*--prefix/],
+  ['mysql://a/d?database=e', /parameter database,.*have been in mysql:\/\/a:3306\/d\./],
+  ['mysql://a/d?port=3307', /parameter port,/],
+  ['mysql:///d?host=a', /parameter host,.*have been in mysql:\/\/localhost:3306\/d\./],
+  ['mysql://a/d?fencingTokens=clock', /parameter fencingTokens,/],
+  ['zookeeper://a/locks,b/locks', /seems to contain a server.*%2C/],
+  ['zookeeper://a:2181/locks b:2181/locks', /seems to contain a server/],
+  ['zookeeper://a/locks /', /ends in white space.*%20/],
+  ['"zookeeper://a/locks "', /ends in white space/],
+  ['zookeeper://a/locks"', /quote or semicolon.*%22/],
+] as const)('%s is refused', ([address, cause]) => {
+  expect(() => placeOf(address)).toThrow(cause)
+  expect(() => placeOf(address)).toThrow(/To keep them there/)
+})
+
+it.for([
+  ...[
+    'redis://',
+    'redis:///2',
+    'rediss://:pw@/2',
+    'redis://?port=7000',
+    'redis+sentinel:///main',
+    'redis+cluster://',
+  ],
+  ...['postgres://', 'postgres://me:pw@/app', 'postgres://:5432/app', 'postgres://me@/app?host='],
+  ...['mysql://', 'mysql:///app', 'mysql://me:pw@:3306/app', 'mysql:///app?socketPath='],
+])('%s is refused, because it has no host', (address) => {
+  expect(() => placeOf(address)).toThrow(/has no host.*write localhost/)
+})
+
+it('an unexpanded variable is refused wherever it selects the locks', () => {
+  const template = fc.constantFrom(
+    ...[
+      'redis://~:6379',
+      'redis+sentinel://a/~',
+      'redis://?host=~',
+      'unix:///run/~.sock',
+      'postgres://a/app_~',
+    ],
+    ...[
+      'postgres://a/d?options=-csearch_path%3D_~',
+      'mysql://a/~',
+      'zookeeper://a/locks/~',
+      'sqlite:/var/~/locks.db',
+    ],
+  )
+  const reference = fc.constantFrom('${STAGE}', '${STAGE:-dev}', '$STAGE', '$stage', '$(STAGE)', '{{stage}}')
+  fc.assert(
+    fc.property(template, reference, (text, variable) => {
+      expect(() => placeOf(text.replace('~', () => variable))).toThrow(/not expanded.*To keep them there/)
+    }),
+  )
+  expect(() => placeOf('sqlite:C:/%STAGE%/locks.db')).toThrow('not expanded')
+})
+
+it.for([
+  'schema=review',
+  'currentSchema=review,public',
+  'schema_search_path=review',
+  'search_path="review"',
+  'role=review',
+])('PostgreSQL refuses %s, unless the option `table` names a schema', (parameter) => {
+  const address = `postgres://a/d?${parameter}`
+  expect(() => placeOf(address)).toThrow(/which pg ignores.*public\.holdfast_locks.*option table/)
+  expect(() => placeOf(address, { PGOPTIONS: '-c search_path=other' }, 'locks')).toThrow('public.locks')
+  expect(placeOf(address, {}, 'public.holdfast_locks')).toBe('postgres://a:5432/d')
+})
+
+it('the parameter options replaces PGOPTIONS, as in pg', () => {
+  const env = { PGOPTIONS: '-c search_path=review' }
+  expect(placeOf('postgres://a/d?schema=review', env)).toBe('postgres://a:5432/d')
+  expect(() => placeOf('postgres://a/d?schema=review&options=-cjit%3Doff', env)).toThrow('which pg ignores')
+})
+
+it.for([
+  ['postgresql://me:pw@a/d?schema=public&pgbouncer=true&connection_limit=1&dbname=d', 'postgres://a:5432/d'],
+  ['postgres://a/d?schema=billing&options=-csearch_path%3Dbilling,public', 'postgres://a:5432/d'],
+  ['postgres://a/d?pool=5&schema_search_path="$user",public,extensions&schema=', 'postgres://a:5432/d'],
+  ['jdbc:postgresql://a/d?currentSchema=public&user=me&password=${a&$b', 'postgres://a:5432/d'],
+  ['postgres://me:$ecret@/d?host=/cloudsql/p:r:i', 'postgres://%2Fcloudsql%2Fp%3Ar%3Ai/d'],
+  ['postgres:///d', 'postgres://localhost:5432/d'],
+  ['mysql://me:pw@/d?socketPath=/tmp/s', 'mysql://%2Ftmp%2Fs/d'],
+  ['mysql://a/me$default?database=me$default&port=3306&schema=public', 'mysql://a:3306/me%24default'],
+  ['redis://:pw@/2?host=a&port=7000', 'redis://a:7000/2'],
+  ['redis://a/2?port=7000&db=2&family=6', 'redis://a:7000/2'],
+  ['redis:///2?path=/run/r.sock', 'unix:///run/r.sock?db=2'],
+  ['rediss://:pw@a?ssl_cert_reqs=none', 'rediss://a:6379'],
+  ['zookeeper://a/%24STAGE%2Cb%22', 'zookeeper://a:2181/$STAGE,b"'],
+  ['sqlite:///var/%24%7BSTAGE}%2FABC%20.db', 'sqlite:/var/${STAGE}/ABC .db'],
+] as const)('%s selects %s, with no warning', ([address, place]) => {
+  using emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue()
+  expect(placeOf(address)).toBe(place)
+  expect(emitWarning).not.toHaveBeenCalled()
+})
+
+it('PGHOST supplies a missing host', () => {
+  expect(placeOf('postgres://me:pw@/d', { PGHOST: 'a' })).toBe('postgres://a:5432/d')
+})
