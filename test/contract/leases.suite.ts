@@ -293,19 +293,20 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(30_000)
     })
 
-    test('still applies to the outer call when a nested call fails with `minHoldOnError: false`', async () => {
-      const name = harness.uniqueName()
-      const mine = await newLock(name)
-      await mine.using({ minHold: 40_000 }, async () => {
-        const inside = mine.using({ minHold: 50_000, minHoldOnError: false }, () =>
-          Promise.reject(new Error('no')),
-        )
-        await expect(inside).rejects.toThrow('no')
+    if (kind !== 'mutex')
+      test('still applies to the outer call when a nested call fails with `minHoldOnError: false`', async () => {
+        const name = harness.uniqueName()
+        const mine = await newLock(name)
+        await mine.using({ minHold: 40_000 }, async (within) => {
+          const inside = mine.using({ within, minHold: 50_000, minHoldOnError: false }, () =>
+            Promise.reject(new Error('the work failed')),
+          )
+          await expect(inside).rejects.toThrow('the work failed')
+        })
+        const ttlMs = (await harness.env.read(name))?.ttlMs
+        expect(ttlMs).toBeGreaterThan(30_000)
+        expect(ttlMs).toBeLessThanOrEqual(40_000)
       })
-      const ttlMs = (await harness.env.read(name))?.ttlMs
-      expect(ttlMs).toBeGreaterThan(30_000)
-      expect(ttlMs).toBeLessThanOrEqual(40_000)
-    })
   })
 
   harness.slow("maxHold aborts the lease's signal, but the lock stays held until release()", async () => {

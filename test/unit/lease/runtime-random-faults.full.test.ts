@@ -47,6 +47,7 @@ it.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
     expect(history.clock.pendingTimers).toBeLessThan(history.runtimes.length * 3)
     expect(unhandled).toEqual([])
     expect(history.grants).toBeGreaterThan(5)
+    expect(history.reentries).toBeGreaterThan(0)
     expect(history.overlaps).toBe(0)
     await Promise.all(history.runtimes.map((runtime) => runtime.close(0)))
   },
@@ -58,8 +59,10 @@ class History {
   readonly runtimes: Runtime[] = []
   readonly random: () => number
   grants = 0
+  reentries = 0
   overlaps = 0
   finished = false
+  readonly #nesting: 'context' | 'within'
   readonly #engines: FaultyEngine[] = []
   readonly #open: Runtime[] = []
   readonly #closings: Promise<void>[] = []
@@ -68,6 +71,7 @@ class History {
 
   constructor(seed: number) {
     this.random = randomFrom(seed)
+    this.#nesting = seed % 2 === 0 ? 'context' : 'within'
     for (let i = 0; i < 3; i++) this.#start(i)
   }
 
@@ -124,11 +128,13 @@ class History {
 
   async #hold(lock: PlainLeaseLock, lease: Lease, depth: number): Promise<void> {
     const { random } = this
+    const within = this.#nesting === 'within' ? lease : undefined
     const nested = (options: AcquireOptions): Promise<unknown> =>
-      lock.using(options, (inner) => this.#hold(lock, inner, depth + 1)).catch(() => undefined)
+      lock.using({ ...options, within }, (inner) => this.#hold(lock, inner, depth + 1)).catch(() => undefined)
     const active = this.#activeLeases.get(lock.name)
     active?.add(lease)
     this.grants += 1
+    if (lease.holdCount > 1) this.reentries += 1
     try {
       this.#checkExclusion()
       await this.#sleep(random() * 800)
@@ -174,7 +180,10 @@ class History {
   #start(slot: number): void {
     const engine = new FaultyEngine(this)
     const times = { lockWatchdogTimeout: 3_000, commandTimeout: 500, unavailableAfter: 2_000 }
-    const runtime = new Runtime(engine, resolveHoldfastOptions({ ...times, clock: this.clock }))
+    const runtime = new Runtime(
+      engine,
+      resolveHoldfastOptions({ ...times, clock: this.clock, nesting: this.#nesting }),
+    )
     this.#engines.push(engine)
     this.#open[slot] = runtime
     this.runtimes.push(runtime)

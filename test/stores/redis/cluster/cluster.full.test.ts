@@ -125,7 +125,7 @@ describe.each(NAMES)('Redis Cluster with %s', (client) => {
     await holdfast.fencedLock('fenced').using((lease) => done.push(`fenced ${String(lease.token)}`))
     await holdfast.spinLock('spin').using(() => done.push('spin'))
     const { read, write } = holdfast.readWriteLock('read-write')
-    await write.using(() => read.using(() => done.push('read-write')))
+    await write.using((within) => read.using({ within }, () => done.push('read-write')))
     await holdfast.semaphore('semaphore', { permits: 2 }).using(() => done.push('semaphore'))
     await holdfast.permitSemaphore('permits', { permits: 2 }).using(() => done.push('permits'))
     const latch = holdfast.countDownLatch('latch')

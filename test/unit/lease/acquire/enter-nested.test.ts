@@ -54,7 +54,7 @@ it('a re-entry after a lost reply does not recreate a lock that was force-releas
 })
 
 it('a nested acquire that is not awaited competes like any other caller when the outer lease is released first', async () => {
-  const fixture = runtimeFixture()
+  const fixture = runtimeFixture({ nesting: 'context' })
   delayReplies(fixture, 'lock.acquire', 10)
   const detached: { call?: ReturnType<typeof trackPromise<Lease>> } = {}
   const outer = fixture.lock().using(() => {
