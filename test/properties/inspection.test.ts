@@ -36,7 +36,11 @@ const step = fc.oneof(
   operation('presence.delete', { client: id }),
   operation('watch.notifications', {}),
   // The memory store never samples a value, has one page of keys, and keeps its checkpoints.
-  operation('watch.snapshot', { keys: fc.array(name, { minLength: 1 }), exactBytes: fc.constant(65_536) }),
+  operation('watch.snapshot', {
+    keys: fc.array(name, { minLength: 1 }),
+    exactBytes: fc.constant(65_536),
+    memos: fc.constant(undefined),
+  }),
   operation('watch.scan', { pattern: fc.constantFrom('a:*', 'a:????', 'a:[lm]*'), cursor: fc.constant('0') }),
   operation('watch.writeCheckpoints', {
     name: id,
