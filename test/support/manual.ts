@@ -30,16 +30,23 @@ export interface Passage {
 }
 
 /** Returns the paths of the README and of every page under `docs/`. */
-export function listPages(): readonly string[] {
-  const files = readdirSync(new URL('docs', ROOT), { recursive: true, encoding: 'utf8' })
+export function listPages(root = ROOT): readonly string[] {
+  const files = readdirSync(new URL('docs', root), { recursive: true, encoding: 'utf8' })
   const pages = files.filter((file) => file.endsWith('.md'))
   return ['README.md', ...pages.map((file) => `docs/${file.replaceAll('\\', '/')}`).sort()]
 }
 
 /** Returns the code blocks of all pages in these languages. */
 export function listBlocks(...languages: readonly string[]): readonly CodeBlock[] {
-  const blocks = listPages()
-    .flatMap((page) => blocksIn(readPage(page).text).map((block) => ({ page, ...block })))
+  return listBlocksUnder(ROOT, languages)
+}
+
+/** The same for the manual in another folder, such as a release's. */
+export function listBlocksUnder(root: URL, languages: readonly string[]): readonly CodeBlock[] {
+  const blocks = listPages(root)
+    .flatMap((page) =>
+      blocksIn(readFileSync(new URL(page, root), 'utf8')).map((block) => ({ page, ...block })),
+    )
     .filter(({ language }) => languages.includes(language))
   if (blocks.length === 0) throw new Error(`The manual has no code block in ${languages.join(' or ')}`)
   return blocks

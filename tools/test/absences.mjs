@@ -60,7 +60,7 @@ export function canLoad(name) {
 export const LEFT_TO_DEEP_RUN = [
   'the tests of the checkers and of the tools, and the mutants',
   'the safety run on every store and topology but a single Redis',
-  "the older releases, the releases' own contracts, and Java's Redisson",
+  "what the older releases stored, the latest release's examples and processes, and Java's Redisson",
   'repetitions on more clients, topologies, databases, bundlers and runtimes',
   "the slowest tests of single features, such as a ZooKeeper ensemble, Curator, proxies and most of the manual's programs",
 ]

@@ -1,9 +1,10 @@
 /**
- * The released tests that must fail, because the behaviour changed on purpose:
- *
- *     'COMMIT contract/memory': { 'the title of the test': 'the wrong result that was corrected' }
- *
- * The key is the name of the release's suite in the test output. Write `group > … > title` if the change affects only
- * one group.
+ * What the latest release shows, and no longer works. Each value is a part of the bold lead of its upgrade step in the
+ * changelog.
  */
-export const EXCEPTIONS: Readonly<Record<string, Readonly<Record<string, string>>>> = {}
+
+/** By the page and line of the code block in the release, such as `docs/jobs.md:12`. */
+export const BROKEN_BLOCKS: Readonly<Record<string, string>> = {}
+
+/** By the name of the file in the release's `examples/`. */
+export const BROKEN_EXAMPLES: Readonly<Record<string, string>> = {}

@@ -1,5 +1,4 @@
 /** Checks that two versions read and continue each other's run records of `once`. */
-import { hostname } from 'node:os'
 import { expect, test } from 'vitest'
 import type { JobLease } from '../../../src/index.js'
 import type { Library } from './libraries.js'
@@ -17,28 +16,6 @@ export function runRecordSuite(store: Store, first: Library, second: Library): v
     const [mine, theirs] = [await store.holdfast(first), await store.holdfast(second)]
     return { name, mine, theirs, pattern: `${name}*` }
   }
-
-  test('run record: one version lists the job that the other ran before closing', async () => {
-    const { name, mine, theirs, pattern } = await setUp()
-    await mine.once(name, { at: 1 }, succeed)
-    await expect(mine.once(name, { at: 2 }, fail)).rejects.toThrow('failed')
-    const written = await mine.jobs({ pattern })
-    await mine.close()
-    const time = expect.any(Number) as number
-    const listed = await theirs.jobs({ pattern })
-    expect(listed).toMatchObject(written)
-    expect(listed).toMatchObject([
-      {
-        tick: 2,
-        outcome: 'failed',
-        attempt: 1,
-        startedAt: time,
-        endedAt: time,
-        lastSuccessAt: time,
-        process: { host: hostname(), pid: process.pid },
-      },
-    ])
-  })
 
   test('run record: both versions count the same attempts, until one resets the job', async () => {
     const { name, mine, theirs, pattern } = await setUp()

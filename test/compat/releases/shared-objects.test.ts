@@ -1,6 +1,5 @@
 /** The latest release shares every object with today's version on Redis. The other servers have their own projects. */
-import { LATEST_RELEASE } from '../../../tools/test/release.mjs'
 import { sharedObjectsSuite } from './shared-objects.suite.js'
 import { RedisStore } from './stores.js'
 
-await sharedObjectsSuite(LATEST_RELEASE, new RedisStore())
+await sharedObjectsSuite(new RedisStore())

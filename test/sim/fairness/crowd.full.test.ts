@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Redis } from 'ioredis'
 import { afterAll, expect, test, vi } from 'vitest'
+import { LATEST_RELEASE } from '../../../tools/test/release.mjs'
 import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from '../search/deployments.js'
 import { NAME, withFleet, type Fleet, type FleetSpec, type Member } from './fleet.js'
@@ -110,7 +111,7 @@ scenario('in a crowd, a waiter answers every release while an impatient caller i
 })
 
 scenario('a crowd of two versions shares the grants', async (fleet) => {
-  const members = [...(await fleet.addMany('new', 4)), ...(await fleet.addMany('old', 4, 'fdbc0f2f'))]
+  const members = [...(await fleet.addMany('new', 4)), ...(await fleet.addMany('old', 4, LATEST_RELEASE))]
   expect(new Set(await fleet.compete(members, 2_000, 10))).toEqual(new Set(['served']))
   const share = fleet.grants.filter(({ name }) => name.startsWith('old')).length / fleet.grants.length
   expect(share).toBeGreaterThan(0.25)

@@ -4,7 +4,7 @@ import { afterAll, describe, expect, test, vi } from 'vitest'
 import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from '../search/deployments.js'
 import type { Version } from '../search/scenario.js'
-import { withFleet, type Fleet, type Member } from './fleet.js'
+import { OUTSIDER, withFleet, type Fleet, type Member } from './fleet.js'
 
 vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 
@@ -80,7 +80,7 @@ test('an outsider gets at least half as many turns as beside fdbc0f2f', async ({
   const share = (version?: Version) =>
     withFleet(servers, { store: 'redis', kind: 'lock' }, async (fleet) => {
       await fleet.compete(
-        [...(await fleet.addMany('w', 4, version)), await fleet.add('old', 'c80bc81')],
+        [...(await fleet.addMany('w', 4, version)), await fleet.add('old', OUTSIDER)],
         6_000,
         5,
       )

@@ -5,9 +5,10 @@ import type { Redis } from 'ioredis'
 import { afterAll, describe, expect, test, vi } from 'vitest'
 import { WAITLIST_TTL_MS } from '../../../src/engine/model/waitlist.js'
 import type { WakeupEvent } from '../../../src/index.js'
+import { LATEST_RELEASE } from '../../../tools/test/release.mjs'
 import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from '../search/deployments.js'
-import { NAME, withFleet, type Fleet, type FleetSpec, type Member } from './fleet.js'
+import { OUTSIDER, NAME, withFleet, type Fleet, type FleetSpec, type Member } from './fleet.js'
 import { givingUpSuite } from './giving-up.suite.js'
 import { writersSuite } from './writers.suite.js'
 
@@ -540,12 +541,12 @@ export function waitlistSuite(spec: FleetSpec): void {
         expect(usual.messages).toBeGreaterThan(2)
       })
 
-      test('leaves some turns open, in which a release without a waitlist can win', async () => {
+      test('leaves some turns open, in which a client without a waitlist can win', async () => {
         const outsiderTurns = (random: number) =>
           withFleet(servers, spec, async (fleet) => {
             const members = await fleet.addMany('w', 4)
             for (const { process } of members) vi.spyOn(process.random, 'next').mockReturnValue(random)
-            await fleet.compete([...members, await fleet.add('old', 'c80bc81')], 1_000, 5)
+            await fleet.compete([...members, await fleet.add('old', OUTSIDER)], 1_000, 5)
             fleet.grants.shift()
             expect(longestFreeMs(fleet)).toBeLessThan(HAND_OVER_MS)
             return fleet.grants.filter(({ name }) => name === 'old').length
@@ -641,10 +642,10 @@ export function waitlistSuite(spec: FleetSpec): void {
       })
 
     for (const [version, oldCount, newCount] of [
-      ['c80bc81', 1, 6],
-      ['c80bc81', 4, 1],
-      ['fdbc0f2f', 1, 6],
-      ['fdbc0f2f', 4, 1],
+      [OUTSIDER, 1, 6],
+      [OUTSIDER, 4, 1],
+      [LATEST_RELEASE, 1, 6],
+      [LATEST_RELEASE, 4, 1],
     ] as const)
       scenario(
         `shares the lock among ${newCount} of its processes and ${oldCount} of ${version}`,

@@ -21,7 +21,7 @@ interface LeaseInternals extends Lease {
   readonly hold: { readonly owner: string; readonly target: { readonly name: string; readonly type: string } }
 }
 
-/** Tickets, the rest of a `minHold` and a plain semaphore's grants are no leases. Before 0.1.3, none can be peeked at. */
+/** Tickets, the rest of a `minHold` and a plain semaphore's grants are no leases. */
 const hasInternals = (lease: object): lease is LeaseInternals => 'peekRemainingMs' in lease
 
 /** Returns the name and the owner of each entry that a lease needs in a store. */

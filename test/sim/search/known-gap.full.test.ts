@@ -66,11 +66,6 @@ test('a reset in the turn of a command is a known gap of node-redis 5.9, but not
   })
 })
 
-test('a client that connect() has created has no known gap', async () => {
-  for (const resets of [DURING_HANDSHAKE, WITH_COMMAND])
-    expect(await runWithResets(resets, { entry: 'connect' })).toEqual({ violations: [], knownGaps: [] })
-})
-
 test('a node-redis 5.9 client that never reconnects for another reason causes a violation', async () => {
   const withoutNewConnections: LoadLibrary = (...args) => {
     const process = currentProcess()

@@ -19,7 +19,7 @@ export async function nest(
   const acquire = (within?: Lease) => innerLock.acquire({ ...options, waitTime: WAIT_MS, within })
   const ways = [() => acquire(lease), () => lease.run(() => acquire())]
   // A call in the context of a lost lease would be no nested call.
-  if (plan.using && worker.nesting === 'context' && lease.held) ways.push(() => acquire())
+  if (plan.using && run.scenario.options.nesting === 'context' && lease.held) ways.push(() => acquire())
   const enter = async (way: () => Promise<Lease>) => {
     const operation = new Operation(run, worker, { ...plan, waitTimeMs: WAIT_MS }, call.claim, call)
     operation.expectsLoss = outer.expectsLoss

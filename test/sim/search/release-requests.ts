@@ -49,7 +49,7 @@ export class ReleaseRequests implements Disposable {
 
   /** Makes a request without acquiring, if that is the plan's role. Resolves to whether it was. */
   async stop(worker: Worker, plan: Plan): Promise<boolean> {
-    if (roleOf(worker, plan) !== 'stops') return false
+    if (roleOf(plan) !== 'stops') return false
     const operation = new Operation(this.#run, worker, { ...plan, waitTimeMs: 0 }, { names: [], share: 0 })
     const participant = this.#add(operation.call, true)
     await operation.perform(`request the release of ${plan.object}`, async () => {
@@ -61,8 +61,8 @@ export class ReleaseRequests implements Disposable {
 
   /** Returns the options of an acquire call, which must start in this tick. */
   optionsFor(operation: Operation): AcquireOptions {
-    const { worker, plan, call } = operation
-    const role = roleOf(worker, plan)
+    const { plan, call } = operation
+    const role = roleOf(plan)
     if (role === 'none') return {}
     operation.log(role)
     call.usesRequests = true
@@ -196,8 +196,7 @@ export class ReleaseRequests implements Disposable {
 }
 
 /** Takes the role from the lower digits of the plan's fraction, so that no other choice of a seed changes. */
-function roleOf({ holdfast }: Worker, { object, fraction }: Plan): (typeof ROLES)[number] {
-  const isSupported =
-    PREEMPTIBLE_LOCKS.some((lock) => lock === object) && 'requestRelease' in holdfast.lock(object)
+function roleOf({ object, fraction }: Plan): (typeof ROLES)[number] {
+  const isSupported = PREEMPTIBLE_LOCKS.some((lock) => lock === object)
   return (isSupported ? ROLES[Math.floor(fraction * 2 ** 20) % ROLES.length] : undefined) ?? 'none'
 }

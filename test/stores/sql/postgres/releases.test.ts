@@ -1,7 +1,6 @@
 /** SQL row format 1 on PostgreSQL: see test/compat/releases/README.md. */
-import { LATEST_RELEASE } from '../../../../tools/test/release.mjs'
 import { sharedObjectsSuite } from '../../../compat/releases/shared-objects.suite.js'
 import { ServerStore } from '../../../compat/releases/stores.js'
 import { startPostgres } from '../../../support/databases/postgres.js'
 
-await sharedObjectsSuite(LATEST_RELEASE, new ServerStore('postgres', () => startPostgres({ fast: true })))
+await sharedObjectsSuite(new ServerStore('postgres', () => startPostgres({ fast: true })))

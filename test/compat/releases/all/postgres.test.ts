@@ -1,5 +1,0 @@
-import { bindSuite, suiteOfRelease } from '../suites-of-release.js'
-
-suiteOfRelease('stores/sql/postgres/contract', {
-  declare: () => bindSuite('sql', 'contract', 'postgres', 'full'),
-})
