@@ -68,7 +68,9 @@ function exportedNames(statement: ts.Statement): readonly string[] {
 
 /** Prepends an import of each export of the package that the example mentions, but does not import itself. */
 function withImports(code: string, exports: ReadonlyMap<string, string>): string {
-  const imported = new Set(code.match(/^import [^']*/gm)?.flatMap((clause) => clause.split(/\W+/)))
+  const imported = new Set(
+    code.match(/^import [^']*|^const .* = require\(/gm)?.flatMap((clause) => clause.split(/\W+/)),
+  )
   const mentioned = new Set(code.split(/\W+/))
   const missing = [...exports].filter(([name]) => mentioned.has(name) && !imported.has(name))
   return missing.map(([name, module]) => `import { ${name} } from '${module}'\n`).join('') + code
