@@ -235,9 +235,13 @@ function declareTests(
     expect(await reader.countDownLatch(name).countDown()).toBe(1)
   })
 
-  stored('latch with a TTL', 'expires after its writer has closed', async () => {
-    const name = newName()
-    const reader = await afterClosing((writer) => writer.countDownLatch(name).trySetCount(3, { ttl: 200 }))
+  stored('latch with a TTL', 'outlives its writer, and expires', async () => {
+    const [name, lasting] = [newName(), newName()]
+    const reader = await afterClosing(async (writer) => {
+      await writer.countDownLatch(lasting).trySetCount(3, { ttl: VERY_LONG_MS })
+      await writer.countDownLatch(name).trySetCount(3, { ttl: 200 })
+    })
+    expect(await reader.countDownLatch(lasting).getCount()).toBe(3)
     await expect.poll(() => reader.countDownLatch(name).getCount(), { timeout: 45_000 }).toBe(0)
   })
 
