@@ -1,7 +1,7 @@
 // This module detects environment variables that were loaded incorrectly from an env file.
 // `docker --env-file` keeps quotes and trailing comments in values, and a shell keeps carriage returns.
 // `node --env-file` keeps a byte order mark in the name of the first variable.
-import { MOVE_ADVICE } from '../../src/stores/address/syntax.js'
+import { MOVE_ADVICE, VARIABLE_REFERENCE } from '../../src/stores/address/syntax.js'
 import { hasStrayInvisibleCharacter } from '../../src/util/invisible-characters.js'
 import { EXIT_CODES, Exit } from './exit.js'
 import { quoted } from './output/text.js'
@@ -20,9 +20,16 @@ const STRAY_TEXT_PATTERNS = [
 /**
  * Strips white space and quotes from the value of `HOLDFAST_TABLE`. Double quotes are kept if the name
  * contains special characters, because SQL then needs them.
+ * @throws Exit if they enclose an unexpanded variable, which SQL would accept as a name
  */
 export function cleanTable(value: string): string | undefined {
   const table = value.trim().replace(/^'(.*)'$|^"([\w.]*)"$/, '$1$2')
+  if (table.includes('"') && VARIABLE_REFERENCE.test(table))
+    throw new Exit(
+      EXIT_CODES.usage,
+      `HOLDFAST_TABLE contains a reference to a variable that was not expanded, so the locks have been in the table ${quoted(table)}. ` +
+        `To keep them there, pass that text with --table. ${MOVE_ADVICE}`,
+    )
   return table === '' ? undefined : table
 }
 

@@ -172,6 +172,12 @@ test('HOLDFAST_TABLE is stripped of white space and quotes, and ignored if empty
   for (const value of ['', '\r', '""']) expect(cleanTable(value)).toBeUndefined()
 })
 
+test('HOLDFAST_TABLE is refused if its quotes would make an unexpanded variable a valid name', () => {
+  for (const value of ['"locks_${STAGE}"', '"$TABLE"\r', 'app."{{ table }}"'])
+    expect(() => cleanTable(value)).toThrow(/not expanded.*pass that text with --table/)
+  expect(cleanTable('"default$default".locks')).toBe('"default$default".locks')
+})
+
 test('on Redis, HOLDFAST_TABLE is ignored and --table is refused', async () => {
   const env = { HOLDFAST_URL: `"${server.url}"\r`, HOLDFAST_TABLE: 'locks' }
   expect(await withEnv(env, 'ls')).toMatchObject({ code: 0, err: '' })
