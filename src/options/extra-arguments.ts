@@ -21,7 +21,7 @@ const CALLBACK_REMEDIES: Readonly<Record<string, string>> = {
 /** Where the settings belong, for the methods that take no options. */
 const SETTING_REMEDIES: Readonly<Record<string, string>> = {
   leader: 'Pass fencingTokens and lockWatchdogTimeout to connect(), and waitTime and signal to run()',
-  multiLock: 'Pass the options to using(options, callback) or acquire(options)',
+  multiLock: 'Pass the locks in one array, and the options to using(options, callback) or acquire(options)',
   countDownLatch: 'Set the count with trySetCount(count)',
   extend: 'Pass only the milliseconds',
 }
@@ -45,7 +45,7 @@ export function checkCallbackIsLast(extraArgument: unknown): void {
   if (extraArgument === undefined) return
   throw new TypeError(
     typeof extraArgument === 'function'
-      ? 'Only one callback is run. To continue after it, await the returned promise'
+      ? 'Only one callback is run, and only options may precede it: (options, callback). To continue after it, await the returned promise'
       : 'Options come before the callback: (options, callback)',
   )
 }

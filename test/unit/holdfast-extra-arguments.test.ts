@@ -56,6 +56,7 @@ it.for([
   ['leader', ['x', { fencingTokens: 'clock' }], /to run\(\)/],
   ['leader', ['x', {}, () => 0], /leader\(…\)\.run\(callback\)/],
   ['multiLock', [[], { waitTime: 20 }], /to using/],
+  ['multiLock', ['first lock', 'second lock'], /locks in one array/],
   ['countDownLatch', ['x', 3], /trySetCount/],
   ['lock', ['x', () => 0], /lock\(…\)\.using\(callback\)/],
 ] as const)('the error of %s names the right call for %j', async ([method, args, remedy]) => {
@@ -79,6 +80,11 @@ it.for(
   expect(work).not.toHaveBeenCalled()
   await call(holdfast, [...each, work], undefined)
   expect(work).toHaveBeenCalledOnce()
+})
+
+it("using says what may precede its callback, when it is called with redlock's duration and settings", async () => {
+  await using holdfast = createHoldfast('memory:')
+  await expect(call(holdfast, [lock, 'using', 5_000, {}], () => 0)).rejects.toThrow('(options, callback)')
 })
 
 it.for([lock, group])('extend refuses a callback, and keeps the lease', async (target) => {
