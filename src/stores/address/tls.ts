@@ -66,6 +66,11 @@ const MODE_VALUES: ModeByValue = {
   ...{ verifyca: 'verify-ca', verifyfull: 'verify-full', verifyidentity: 'verify-full' },
 }
 
+const HOST_CHECK_VALUES: ModeByValue = {
+  ...Object.fromEntries(Object.keys(ON_VALUES).map((value) => [value, 'verify-full'] as const)),
+  ...mapOffValuesTo(null),
+}
+
 /** Parameters that switch TLS on or off. */
 const MODE_PARAMETERS: Readonly<Record<string, ModeByValue>> = {
   ...{ sslmode: MODE_VALUES, ssl: MODE_VALUES, tls: MODE_VALUES, usessl: MODE_VALUES, usetls: MODE_VALUES },
@@ -82,6 +87,11 @@ const VERIFICATION_PARAMETERS: Readonly<Record<string, ModeByValue>> = {
     ...{ required: 'on', certrequired: 'on' },
   },
   verifyservercertificate: { true: 'on', false: 'no-verify' },
+  ...{
+    sslverify: HOST_CHECK_VALUES,
+    sslverifyidentity: HOST_CHECK_VALUES,
+    sslcheckhostname: HOST_CHECK_VALUES,
+  },
 }
 
 /** The query parameters whose values are paths of certificate or key files. Setting one enables TLS. */
