@@ -51,6 +51,10 @@ const COMMON_MISTAKES: readonly (readonly [RegExp, string])[] = [
     /^[^:]*[\s=]["']?[\w+:]+:\/\//,
     'has a command or a variable name before its scheme: give only the address',
   ],
+  [
+    /^(?!.*:\/\/)(.*[\s,;])?(host|server|password)\s*=/is,
+    'is a list of settings, but must be a URL, such as rediss://:password@host:6380 or postgres://user:password@host:5432/app',
+  ],
   [/^[^:]*\.(db|sqlite3?)$/i, 'is a path: write a SQLite file as sqlite:./locks.db'],
   [/^\//, 'is a path: write a Redis socket as unix:///path/to/redis.sock'],
 ]

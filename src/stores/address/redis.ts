@@ -202,7 +202,7 @@ function parseServers(kind: RedisAddressKind, parts: AddressParts): Host[] {
     // In `redis://:1234`, the digits are more likely a password than a port.
     if (host === '' && parts.hosts !== '') throw invalidHost(i)
     const name = nonEmpty(host) ?? parameterValue(parameters, 'host')
-    if (name === undefined) throw missingHost()
+    if (name === undefined) throw missingHost(kind === 'server' ? 'path' : undefined)
     return { host: name, port }
   })
 }

@@ -40,6 +40,10 @@ export const SECRET_NAME: RegExp = /pass|pwd|secret|token|key|credential/i
  */
 export const VARIABLE_REFERENCE: RegExp = /\$[{(]|\{\{|(?<![a-z\d])\$(?!user\b)[a-z_]/i
 
+/** Matches the names of parameters that can select a server, a database or a schema. */
+const SELECTS_LOCKS =
+  /^(host|port|path|socketPath|db|dbname|database|options|(current)?schema|(schema_)?search_path)$/i
+
 /** The last sentence of an error about a setting whose correction can move the locks. */
 export const MOVE_ADVICE = 'To move the locks, first stop all programs that share them'
 
@@ -110,8 +114,7 @@ export function splitAddress(text: string): AddressParts {
   if (SETTING_IN_HOST_LIST.test(`${login ?? ''}@${hosts}`))
     throw invalidAddress('has settings in its host list: write user:password@host:port?name=value')
   if (/[\r\n]/.test(path)) throw invalidAddress('contains a line break')
-  // A password may contain anything, and so may the text that follows an unencoded `&` in one.
-  const settings = parameters.filter(({ name, label }) => label.endsWith(name) && !SECRET_NAME.test(name))
+  const settings = parameters.filter(({ name }) => SELECTS_LOCKS.test(name))
   if ([hosts, path, ...settings.map(({ raw }) => raw)].some((part) => VARIABLE_REFERENCE.test(part)))
     throw invalidAddress(
       'has a reference to a variable that was not expanded, so any locks have been under that very name. ' +
@@ -133,7 +136,7 @@ export function splitAddress(text: string): AddressParts {
 function parametersOf(query: string): Parameter[] {
   // Error messages must not show the name of any parameter that follows a password or other secret. If the
   // secret contains an unencoded `&`, what looks like the next parameter's name is really the rest of the
-  // secret.
+  // secret. A few fixed names are exempt, because JDBC addresses have them after the password.
   let followsSecret = false
   // A variable's line ending is dropped, except from a login: see `lineBreakHints`.
   const pairs = query
@@ -142,7 +145,8 @@ function parametersOf(query: string): Parameter[] {
     .filter((raw) => raw !== '')
   return pairs.map((raw, i) => {
     const [name = '', value = ''] = [...new URLSearchParams(`&${raw}`)][0] ?? []
-    const isNameSafeToLog = !followsSecret && raw.includes('=') && /^[\w.[\]-]{1,40}$/.test(name)
+    const isNameSafeToLog =
+      raw.includes('=') && (followsSecret ? SELECTS_LOCKS : /^[\w.[\]-]{1,40}$/).test(name)
     followsSecret ||= SECRET_NAME.test(raw)
     return {
       name,
@@ -197,14 +201,18 @@ export function hostsOf({
 /** Creates the error for an invalid entry at `index` (zero-based) of the host list. */
 export function invalidHost(index: number): TypeError {
   const expected = `host:port or [IPv6]:port with a port from 1 to ${MAX_PORT}`
-  return invalidAddress(`has an invalid host (number ${index + 1}): expected ${expected}. ${ENCODING_HINT}`)
+  return invalidAddress(
+    `has an invalid host (number ${index + 1}): expected ${expected}. Check that its variables are set. ${ENCODING_HINT}`,
+  )
 }
 
 /** Creates the error for an address without a host, which is what an unset variable leaves. */
-export function missingHost(): TypeError {
+export function missingHost(socketParameter?: string): TypeError {
+  const socketHint =
+    socketParameter === undefined ? '' : ` For a Unix socket, write ?${socketParameter}= and its path.`
   return invalidAddress(
     "has no host, perhaps because a variable is not set. The locks have been on each machine's own server. " +
-      `To keep them there, write localhost as the host. ${MOVE_ADVICE}`,
+      `To keep them there, write localhost as the host.${socketHint} ${MOVE_ADVICE}`,
   )
 }
 
@@ -220,7 +228,9 @@ export function joinAddress({
   hosts,
   path,
   parameters,
-}: Omit<AddressParts, 'fullPath'>): string {
+}: Omit<AddressParts, 'fullPath' | 'parameters'> & {
+  readonly parameters: readonly Pick<Parameter, 'raw'>[]
+}): string {
   const query = parameters.map(({ raw }) => raw).join('&')
   return `${scheme}://${login === undefined ? '' : `${login}@`}${hosts}${path}${query === '' ? '' : `?${query}`}`
 }
@@ -233,6 +243,8 @@ export function percentDecode(part: string): string {
   try {
     return decodeURIComponent(part)
   } catch {
-    throw invalidAddress('has a % that does not start an escape sequence: write %25')
+    throw invalidAddress(
+      'has a % that does not start an escape sequence: write %25, unless it is a %NAME% that was not expanded',
+    )
   }
 }

@@ -1,7 +1,10 @@
 /** An address selects the locks that it says, or is refused. Nothing here connects. */
 import fc from 'fast-check'
+import { Client } from 'pg'
 import { afterEach, expect, it, vi } from 'vitest'
 import { createHoldfast, describeAddress } from '../../../../src/index.js'
+import { parseAddressOf } from '../../../../src/stores/address/address.js'
+import { pgSettings } from '../../../../src/stores/sql/clients/address-settings.js'
 
 afterEach(() => vi.unstubAllEnvs())
 
@@ -29,6 +32,10 @@ it.for([
   ['postgres://a?database=e', /parameter database,.*database after the slash/],
   ['postgres://a/d?table=locks', /parameter table,.*postgres:\/\/a:5432\/d\..*--table/],
   ['postgres://a/d?key_prefix=app:', /parameter key_prefix,.*--prefix/],
+  ['postgres:///d?hostaddr=10.0.0.1', /parameter hostaddr,.*have been in postgres:\/\/localhost:5432\/d\./],
+  ['postgres:///d?service=production', /parameter service,.*host after the \/\//],
+  ['jdbc:postgresql:///d?cloudSqlInstance=p:r:i', /parameter cloudSqlInstance,.*parameter host/],
+  ['jdbc:postgresql:///d?unixSocketPath=/cloudsql/p:r:i', /parameter unixSocketPath,/],
   ['mysql://a/d?database=e', /parameter database,.*have been in mysql:\/\/a:3306\/d\./],
   ['mysql://a/d?port=3307', /parameter port,/],
   ['mysql:///d?host=a', /parameter host,.*have been in mysql:\/\/localhost:3306\/d\./],
@@ -58,6 +65,15 @@ it.for([
   expect(() => placeOf(address)).toThrow(/has no host.*write localhost/)
 })
 
+it.for([
+  ['postgres://me:pw@/d?unix_sock=/cloudsql/p:r:i/.s.PGSQL.5432', '?host='],
+  ['postgres://me:pw@/cloudsql/p:r:i/d', '?host='],
+  ['jdbc:mysql:///d?unixSocketPath=/cloudsql/p:r:i', '?socketPath='],
+  ['redis://', '?path='],
+] as const)('the error for %s says how to name a socket', ([address, parameter]) => {
+  expect(() => placeOf(address)).toThrow(`For a Unix socket, write ${parameter}`)
+})
+
 it('an unexpanded variable is refused wherever it selects the locks', () => {
   const template = fc.constantFrom(
     ...[
@@ -70,6 +86,8 @@ it('an unexpanded variable is refused wherever it selects the locks', () => {
     ...[
       'postgres://a/d?options=-csearch_path%3D_~',
       'mysql://a/~',
+      'mysql://a?user=me&password=pw&database=app_~',
+      'postgres://a/d?password=pw&options=-csearch_path%3D_~',
       'zookeeper://a/locks/~',
       'sqlite:/var/~/locks.db',
     ],
@@ -96,6 +114,12 @@ it.for([
   expect(placeOf(address, {}, 'public.holdfast_locks')).toBe('postgres://a:5432/d')
 })
 
+it('a schema is named in the error even if it follows the password, as is usual in JDBC', () => {
+  expect(() => placeOf('jdbc:postgresql://a/d?user=me&password=pw&currentSchema=review')).toThrow(
+    'has the parameter currentSchema,',
+  )
+})
+
 it('the parameter options replaces PGOPTIONS, as in pg', () => {
   const env = { PGOPTIONS: '-c search_path=review' }
   expect(placeOf('postgres://a/d?schema=review', env)).toBe('postgres://a:5432/d')
@@ -109,6 +133,8 @@ it.for([
   ['jdbc:postgresql://a/d?currentSchema=public&user=me&password=${a&$b', 'postgres://a:5432/d'],
   ['postgres://me:$ecret@/d?host=/cloudsql/p:r:i', 'postgres://%2Fcloudsql%2Fp%3Ar%3Ai/d'],
   ['postgres:///d', 'postgres://localhost:5432/d'],
+  ['postgres://a/d?hostaddr=10.0.0.1', 'postgres://a:5432/d'],
+  ['postgres://a/d?application_name=$HOSTNAME', 'postgres://a:5432/d'],
   ['mysql://me:pw@/d?socketPath=/tmp/s', 'mysql://%2Ftmp%2Fs/d'],
   ['mysql://a/me$default?database=me$default&port=3306&schema=public', 'mysql://a:3306/me%24default'],
   ['redis://:pw@/2?host=a&port=7000', 'redis://a:7000/2'],
@@ -121,6 +147,16 @@ it.for([
   using emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue()
   expect(placeOf(address)).toBe(place)
   expect(emitWarning).not.toHaveBeenCalled()
+})
+
+it.for([
+  ['postgres://me:pw@:5433/d?host=/run/pg', { host: '/run/pg', port: 5433, database: 'd' }],
+  ['postgres://me:pw@:5433/d?host=a&port=5434', { host: 'a', port: 5434, database: 'd' }],
+  ['postgres://me:pw@:5433/d?host=a&port=', { host: 'a', port: 5433, database: 'd' }],
+  ['postgres://:5433/d?host=a', { host: 'a', port: 5433, database: 'd' }],
+  ['postgres://me:pw@?host=/run/pg', { host: '/run/pg', user: 'me' }],
+] as const)('pg finds the server of %s', ([address, server]) => {
+  expect(new Client(pgSettings(parseAddressOf(address, 'postgres')))).toMatchObject(server)
 })
 
 it('PGHOST supplies a missing host', () => {
