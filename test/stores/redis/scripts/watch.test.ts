@@ -244,24 +244,8 @@ describe('the watch snapshot script', () => {
     expect(await snapshot(['a', 'b', 'c'], 65_536, 1_000)).toHaveLength(1)
   })
 
-  test.each(['list', 'zset'] as const)(
-    'hashes only the length and both ends of a large element of a %s',
-    async (type) => {
-      const fingerprintOf = async (element: string) => {
-        await fixture.raw.command('DEL', 'k')
-        await fixture.raw.command(...WRITE_ELEMENT[type]('k', element))
-        return (await snapshot(['k']))[0]?.fingerprint
-      }
-      const half = 'x'.repeat(50_000)
-      const original = await fingerprintOf(`${half}x${half}`)
-      expect(await fingerprintOf(`${half}y${half}`)).toBe(original)
-      for (const changed of [`y${half}${half}`, `${half}${half}y`, half + half])
-        expect(await fingerprintOf(changed)).not.toBe(original)
-    },
-  )
-
-  test('keeps the fingerprints that checkpoints have stored for elements of up to `exactUpTo`', async () => {
-    const [first, last] = ['a'.repeat(65_536), 'b'.repeat(65_536)]
+  test('hashes the whole first and last element, as stored checkpoints have them', async () => {
+    const [first, last] = ['a'.repeat(100_000), 'b'.repeat(100_000)]
     await fixture.raw.command('RPUSH', 'list', first, last)
     await fixture.raw.command('ZADD', 'zset', '1', first, '2.5', last)
     expect((await snapshot(['list', 'zset'], 65_536, 1e6)).map(({ fingerprint }) => fingerprint)).toEqual(

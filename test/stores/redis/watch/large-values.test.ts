@@ -76,7 +76,7 @@ test('a polling watch reads huge elements once in ten polls, and still reports a
     Number(new RegExp(`cmdstat_${command}:calls=(\\d+)`).exec(stats)?.[1])
   const [pollCount, sampleCount] = [callsOf('type') / 2, callsOf('lindex') / 2]
   expect(sampleCount).toBeLessThanOrEqual(Math.ceil(pollCount / 10))
-  await fixture.command('LSET', 'a', 0, `y${HUGE.slice(1)}`)
+  await fixture.command('LSET', 'a', 0, `${HUGE.slice(0, 5_000)}y${HUGE.slice(5_001)}`)
   await recorded.until('change a')
 })
 

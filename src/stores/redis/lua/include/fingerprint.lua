@@ -33,9 +33,9 @@ local function replyBytes(reply)
   return total
 end
 
--- Fingerprints a large value from its length and, where the type is ordered, its first and last elements. An element
--- above exactBytes is sampled as a string is. Also returns the number of bytes read: Redis reads only whole elements.
-local function sampledFingerprint(key, kind, exactBytes)
+-- Fingerprints a large value from its length and, where the type is ordered, its first and last elements. Checkpoints
+-- store the result. Also returns the number of bytes read: Redis reads only whole elements.
+local function sampledFingerprint(key, kind)
   local parts = {tostring(elementCount(key, kind))}
   local info
   if kind == 'string' then
@@ -55,11 +55,5 @@ local function sampledFingerprint(key, kind, exactBytes)
   elseif not countCommands[kind] then
     parts[2] = tostring(estimateBytes(key, kind))
   end
-  local readBytes = replyBytes(info or parts)
-  for i, part in ipairs(parts) do
-    if #part > math.max(exactBytes, 2048) then
-      parts[i] = #part .. ' ' .. string.sub(part, 1, 1024) .. ' ' .. string.sub(part, -1024)
-    end
-  end
-  return redis.sha1hex(table.concat(parts, ' ')), readBytes
+  return redis.sha1hex(table.concat(parts, ' ')), replyBytes(info or parts)
 end

@@ -15,7 +15,7 @@ local function sample(key, kind, size, memo)
   if lastOutline == outline then
     reuses = tonumber(reuses) - 1
   else
-    fingerprint, readBytes = sampledFingerprint(key, kind, exactBytes)
+    fingerprint, readBytes = sampledFingerprint(key, kind)
     reuses = math.floor(readBytes / 1048576)
   end
   return fingerprint, readBytes, reuses > 0 and table.concat({reuses, outline, fingerprint}, ' ') or ''
