@@ -1,3 +1,4 @@
+import { checkNoExtraArgument } from '../options/extra-arguments.js'
 import { ClosedError, type MemberResult } from '../errors.js'
 import type { Busy } from '../lease/waiting/lock-call.js'
 import { findMemberLease, type GroupLease } from '../lease/groups/group-lease.js'
@@ -97,7 +98,8 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     }
   }
 
-  isLocked(): Promise<boolean> {
+  async isLocked(extraArgument?: unknown): Promise<boolean> {
+    checkNoExtraArgument('isLocked', extraArgument)
     return this.#isTrueOnMajority((snapshot) => snapshot !== undefined)
   }
 
@@ -125,7 +127,8 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     return remainingTimesMs.sort((a, b) => b - a)[this.#config.quorum - 1] ?? 0
   }
 
-  async forceRelease(): Promise<boolean> {
+  async forceRelease(extraArgument?: unknown): Promise<boolean> {
+    checkNoExtraArgument('forceRelease', extraArgument)
     const wasReleasedByMember = await this.#queryAll((member) => forceRelease(member.runtime, member.target))
     return wasReleasedByMember.includes(true)
   }

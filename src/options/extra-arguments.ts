@@ -13,7 +13,6 @@ const CALLBACK_REMEDIES: Readonly<Record<string, string>> = {
   tryWait: 'tryWait(options).then(callback)',
   watch: "watch(…).on('change', callback)",
   adopt: 'adopt(…).then(callback)',
-  extend: 'extend(ms).then(callback)',
   connect: 'connect(…).then(callback)',
   createHoldfast: 'connect(…).then(callback)',
 }
@@ -24,6 +23,11 @@ const SETTING_REMEDIES: Readonly<Record<string, string>> = {
   multiLock: 'Pass the locks in one array, and the options to using(options, callback) or acquire(options)',
   countDownLatch: 'Set the count with trySetCount(count)',
   extend: 'Pass only the milliseconds',
+  updateLeaseTime: 'Pass only the id and the milliseconds',
+  forceRelease: 'It frees this lock, whoever holds it',
+  isLocked: 'To ask about one owner, call isHeldBy(owner)',
+  release: 'To release several permits, call releaseAll(ids)',
+  drain: 'It takes all free permits. To take some, call tryAcquire(permits)',
 }
 
 /**
@@ -35,9 +39,18 @@ export function checkArguments(method: string, options: unknown, extraArgument?:
     const remedy = CALLBACK_REMEDIES[method] ?? `${method}(…).using(callback)`
     throw new TypeError(`${method}() takes no callback. Use ${remedy}`)
   }
-  if (extraArgument === undefined) return
-  const remedy = SETTING_REMEDIES[method] ?? 'Pass all its options in one object'
-  throw new TypeError(`${method}() would ignore its last argument. ${remedy}`)
+  if (extraArgument !== undefined) throw ignoredArgument(method, 'Pass all its options in one object')
+}
+
+/** Checks a method that runs no work. @throws TypeError if it has an argument after its last parameter */
+export function checkNoExtraArgument(method: string, extraArgument: unknown): void {
+  if (typeof extraArgument === 'function')
+    throw new TypeError(`${method}() takes no callback. Await its result`)
+  if (extraArgument !== undefined) throw ignoredArgument(method, 'Remove it')
+}
+
+function ignoredArgument(method: string, remedy: string): TypeError {
+  return new TypeError(`${method}() would ignore its last argument. ${SETTING_REMEDIES[method] ?? remedy}`)
 }
 
 /** @throws TypeError if an argument follows the callback of a method that runs one */

@@ -93,3 +93,33 @@ it.for([lock, group])('extend refuses a callback, and keeps the lease', async (t
   await expect(call(holdfast, [() => lease, 'extend', 1_000], () => 0)).rejects.toThrow('takes no callback')
   expect(lease.held).toBe(true)
 })
+
+const red = (holdfast: Holdfast) => holdfast.redLock('x', [holdfast])
+const permits = (holdfast: Holdfast) => holdfast.permitSemaphore('x')
+const semaphore = (holdfast: Holdfast) => holdfast.semaphore('x')
+
+it.for(
+  titled([
+    ...[lock, group, red].flatMap((target) => [
+      [target, 'isLocked'] as const,
+      [target, 'forceRelease'] as const,
+    ]),
+    [permits, 'release', 'id'],
+    [permits, 'updateLeaseTime', 'id', 60],
+    [permits, 'trySet', 1],
+    [semaphore, 'drain'],
+  ]),
+)('%s of %s refuses a further argument', async ([method, , each]) => {
+  await using holdfast = createHoldfast('memory:')
+  await expect(call(holdfast, each, () => 0)).rejects.toThrow(`${method}() takes no callback. Await`)
+  await expect(call(holdfast, each, 'other')).rejects.toThrow(`${method}() would ignore its last argument`)
+})
+
+it('the ids of permits can be mapped to release', async () => {
+  await using holdfast = createHoldfast('memory:')
+  const slots = holdfast.permitSemaphore('x', { permits: 2 })
+  const leases = [await slots.acquire(), await slots.acquire()]
+  // oxlint-disable-next-line typescript/unbound-method -- it is bound
+  await Promise.all(leases.flatMap(({ ids }) => ids).map(slots.release))
+  expect(await slots.available()).toBe(2)
+})
