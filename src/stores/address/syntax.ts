@@ -118,7 +118,7 @@ export function splitAddress(text: string): AddressParts {
   if ([hosts, path, ...settings.map(({ raw }) => raw)].some((part) => VARIABLE_REFERENCE.test(part)))
     throw invalidAddress(
       'has a reference to a variable that was not expanded, so any locks have been under that very name. ' +
-        `To keep them there, write %24 for $ and %7B for {. ${MOVE_ADVICE}`,
+        `To keep them there, write %24 for $ and %7B for {, or name a PostgreSQL database in PGDATABASE. ${MOVE_ADVICE}`,
     )
   return {
     scheme: scheme.toLowerCase(),

@@ -34,7 +34,7 @@ const ROOT_MISTAKES: readonly (readonly [RegExp, string, string])[] = [
     'seems to contain a server, but the path comes once, after the last server',
     '%2C for a comma, and %20 for a space',
   ],
-  [/[\s\u200B]\/?$/, 'ends in white space', '%20 for a space'],
+  [/[\s\u200B]\/?$/, 'ends in white space', 'that character percent-encoded, such as %20 for a plain space'],
   [/["';]$/, 'ends in a quote or semicolon', '%22, %27 or %3B'],
 ]
 

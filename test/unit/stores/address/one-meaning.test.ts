@@ -133,6 +133,8 @@ it.for([
   ['jdbc:postgresql://a/d?currentSchema=public&user=me&password=${a&$b', 'postgres://a:5432/d'],
   ['postgres://me:$ecret@/d?host=/cloudsql/p:r:i', 'postgres://%2Fcloudsql%2Fp%3Ar%3Ai/d'],
   ['postgres:///d', 'postgres://localhost:5432/d'],
+  ['postgres://a/d%252Fe', 'postgres://a:5432/d%252Fe'],
+  ['zookeeper://a/locks%C2%A0', 'zookeeper://a:2181/locks\u00a0'],
   ['postgres://a/d?hostaddr=10.0.0.1', 'postgres://a:5432/d'],
   ['postgres://a/d?application_name=$HOSTNAME', 'postgres://a:5432/d'],
   ['mysql://me:pw@/d?socketPath=/tmp/s', 'mysql://%2Ftmp%2Fs/d'],
