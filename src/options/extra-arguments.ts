@@ -12,6 +12,8 @@ const CALLBACK_REMEDIES: Readonly<Record<string, string>> = {
   wait: 'wait(options).then(callback)',
   tryWait: 'tryWait(options).then(callback)',
   watch: "watch(…).on('change', callback)",
+  locks: 'for await (const lock of locks(options))',
+  cronCoordinator: 'once(name, options, callback)',
   adopt: 'adopt(…).then(callback)',
   connect: 'connect(…).then(callback)',
   createHoldfast: 'connect(…).then(callback)',

@@ -15,7 +15,7 @@ import {
 } from '../lease/commands/request.js'
 import { resolveTtlMs, type TrySetOptions } from './call-arguments.js'
 import { printAs } from '../util/print-as.js'
-import { checkArguments } from '../options/extra-arguments.js'
+import { checkArguments, checkNoExtraArgument } from '../options/extra-arguments.js'
 
 /**
  * A shared counter that releases all waiters when it reaches zero, compatible with Redisson's
@@ -104,7 +104,8 @@ export class CountDownLatchImpl implements CountDownLatch {
     return this.#requestTarget.displayName
   }
 
-  async trySetCount(count: number, options?: TrySetOptions): Promise<boolean> {
+  async trySetCount(count: number, options?: TrySetOptions, extraArgument?: unknown): Promise<boolean> {
+    checkNoExtraArgument('trySetCount', extraArgument)
     const checkedCount = checkInteger(count, 'count', 0)
     const ttlMs = resolveTtlMs('trySetCount', options)
     const requestIdentity = newRequest(this.#runtime, this.#requestTarget)

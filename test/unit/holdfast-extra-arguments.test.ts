@@ -27,6 +27,8 @@ describe.for(
   titled([
     ...FACTORIES.split(' ').map((method) => [self, method, 'x', {}] as const),
     [self, 'leader', 'x'],
+    [self, 'locks', {}],
+    [self, 'cronCoordinator', {}],
     [self, 'countDownLatch', 'x'],
     [self, 'multiLock', []],
     [self, 'redLock', 'x', [], {}],
@@ -108,11 +110,25 @@ it.for(
     [permits, 'updateLeaseTime', 'id', 60],
     [permits, 'trySet', 1],
     [semaphore, 'drain'],
+    [semaphore, 'trySet', 1, {}],
+    [latch, 'trySetCount', 1, {}],
+    [self, 'doctor', {}],
   ]),
 )('%s of %s refuses a further argument', async ([method, , each]) => {
   await using holdfast = createHoldfast('memory:')
   await expect(call(holdfast, each, () => 0)).rejects.toThrow(`${method}() takes no callback. Await`)
   await expect(call(holdfast, each, 'other')).rejects.toThrow(`${method}() would ignore its last argument`)
+})
+
+it.for(
+  titled([
+    [self, 'close', {}],
+    [semaphore, 'release', 1],
+  ]),
+)('%s, which may be an event handler, refuses only a callback', async ([, , each]) => {
+  await using holdfast = createHoldfast('memory:')
+  await expect(call(holdfast, each, () => 0)).rejects.toThrow('takes no callback')
+  await expect(call(holdfast, each, 15)).resolves.toBeUndefined()
 })
 
 it('the ids of permits can be mapped to release', async () => {
