@@ -60,6 +60,7 @@ it.for([
   ['multiLock', [[], { waitTime: 20 }], /to using/],
   ['multiLock', ['first lock', 'second lock'], /locks in one array/],
   ['countDownLatch', ['x', 3], /trySetCount/],
+  ['lock', ['x', {}, 0], /options in one object/],
   ['lock', ['x', () => 0], /lock\(…\)\.using\(callback\)/],
 ] as const)('the error of %s names the right call for %j', async ([method, args, remedy]) => {
   await using holdfast = createHoldfast('memory:')
@@ -89,10 +90,11 @@ it("using says what may precede its callback, when it is called with redlock's d
   await expect(call(holdfast, [lock, 'using', 5_000, {}], () => 0)).rejects.toThrow('(options, callback)')
 })
 
-it.for([lock, group])('extend refuses a callback, and keeps the lease', async (target) => {
+it.for([lock, group])('extend refuses a callback or options, and keeps the lease', async (target) => {
   await using holdfast = createHoldfast('memory:')
   await using lease = await target(holdfast).acquire()
   await expect(call(holdfast, [() => lease, 'extend', 1_000], () => 0)).rejects.toThrow('takes no callback')
+  await expect(call(holdfast, [() => lease, 'extend', 1_000], {})).rejects.toThrow('only the milliseconds')
   expect(lease.held).toBe(true)
 })
 

@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { connect, createHoldfast, ManualClock } from '../../src/index.js'
 import { issueTicket } from '../../src/lease/targets/ticket.js'
+import { abbreviate } from '../../src/util/abbreviate.js'
 
 const LONG = 'x'.repeat(10_000)
 const TEXTS = [LONG, `${LONG}\ud800`, `${LONG}\r`, `${LONG}[`, `${LONG}*`, `${LONG}://host`, `memory:${LONG}`]
@@ -104,4 +105,8 @@ test('no call repeats long input in an error or a warning', async () => {
   for (const [warning] of warn.mock.calls) record('warning', warning)
   expect([...longMessages]).toEqual([])
   expect(abbreviatedCount).toBeGreaterThan(100)
+})
+
+test('long text is not cut in the middle of a character', () => {
+  expect(abbreviate(`x${'🔒'.repeat(1_000)}`)).toBe(`x${'🔒'.repeat(99)}… (2001 characters)`)
 })

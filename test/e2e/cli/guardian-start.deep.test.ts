@@ -32,8 +32,11 @@ test('the time for which holdfast itself is stopped does not count against its g
   expect(await running.ended).toMatchObject({ code: 0, out: 'begun\n' })
 }, 120_000)
 
-test('a command may run for longer than its guardian may take to start', async () => {
+test('a command may run for longer than its guardian or its parent may take to start', async () => {
   await using server = await startRedis()
-  const { ended } = startAfter('', server.url, `run long -- sh -c 'sleep 33; echo finished'`)
-  expect(await ended).toMatchObject({ code: 0, out: 'finished\n' })
+  // With the descriptors 3 to 9 in use, the command's parent is a Node.js process instead of a shell.
+  const runs = ['', '3>&1 4>&1 5>&1 6>&1 7>&1 8>&1 9>&1'].map((redirections, i) =>
+    startAfter('', server.url, `run long${i} -- sh -c 'sleep 33; echo finished' ${redirections}`),
+  )
+  for (const { ended } of runs) expect(await ended).toMatchObject({ code: 0, out: 'finished\n' })
 }, 120_000)

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { startRedis, type RedisServer } from '../../support/server.js'
+import { startAfter } from './preload.js'
 import { importOption, PROGRAM, startInNewSession, type RunningProcess } from './shell.js'
 
 let server: RedisServer
@@ -20,6 +21,12 @@ test('holdfast passes NODE_OPTIONS to the command but not to its own supervisor 
   await running.waitForOutput(options)
   expect(running.out).toBe(`holdfast.js\n${options}\n`)
   expect(await running.ended).toMatchObject({ code: 3, err: '' })
+})
+
+test('the command also gets NODE_OPTIONS if no descriptor is left for a parent shell', async () => {
+  const command = `-c 'echo "$NODE_OPTIONS"' 3>&1 4>&1 5>&1 6>&1 7>&1 8>&1 9>&1`
+  const { ended } = startAfter('export NODE_OPTIONS=--no-deprecation', server.url, `run crowded ${command}`)
+  expect(await ended).toMatchObject({ code: 0, out: '--no-deprecation\n' })
 })
 
 test('holdfast flushes all output to a slow reader before it exits', async () => {

@@ -83,6 +83,7 @@ test('a polling watch reads huge elements once in ten polls, and still reports a
 test.each([
   ['a notification', 'KEA', ['LSET', 'a', 0, `y${HUGE.slice(1)}`]],
   ['another element', '', ['RPUSH', 'a', 'small']],
+  ['a change of size', '', ['LSET', 'a', 0, 'small']],
 ] as const)('a watch reads huge elements again right after %s', async (_title, flags, [name, ...args]) => {
   await using fixture = await openWatchServer(flags)
   await fixture.command('RPUSH', 'a', HUGE, HUGE)

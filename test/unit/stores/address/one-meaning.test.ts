@@ -120,6 +120,12 @@ it('a schema is named in the error even if it follows the password, as is usual 
   )
 })
 
+it('the last search_path of the server options counts, as in PostgreSQL', () => {
+  const env = { PGOPTIONS: '-c search_path=review -c search_path=billing' }
+  expect(() => placeOf('postgres://a/d?schema=review', env)).toThrow('which pg ignores')
+  expect(placeOf('postgres://a/d?schema=billing', env)).toBe('postgres://a:5432/d')
+})
+
 it('the parameter options replaces PGOPTIONS, as in pg', () => {
   const env = { PGOPTIONS: '-c search_path=review' }
   expect(placeOf('postgres://a/d?schema=review', env)).toBe('postgres://a:5432/d')
