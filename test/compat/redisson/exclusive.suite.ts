@@ -140,8 +140,8 @@ function reentry(fixture: RedissonFixture, kind: LockKind): void {
     'a lock that Node acquired twice is free for Java only after the outer release',
     async (scope) => {
       const { java, node } = await both(scope, kind)
-      await node.using(async () => {
-        await node.using(async () => {
+      await node.using(async (within) => {
+        await node.using({ within }, async () => {
           expect(await java.tryLock()).toBe(false)
         })
         expect(await java.tryLock()).toBe(false)

@@ -108,7 +108,7 @@ function messages(fixture: RedissonFixture): void {
       expect(await received.take()).toEqual([])
       await java.unlock()
       expect(await received.take()).toEqual([{ channel: channel(scope.name), payload: '0' }])
-      await node.using(() => node.using(async () => undefined))
+      await node.using((within) => node.using({ within }, async () => undefined))
       expect(await received.take()).toEqual([{ channel: channel(scope.name), payload: '0' }])
     },
   )

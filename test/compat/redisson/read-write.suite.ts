@@ -131,8 +131,8 @@ function sharedReads(fixture: RedissonFixture): void {
       const { write } = javaSides(scope, 'writer')
       await read.lock(60_000)
       await read.lock(60_000)
-      await node.read.using(() =>
-        node.read.using(async () => {
+      await node.read.using((within) =>
+        node.read.using({ within }, async () => {
           await read.unlock()
           await read.unlock()
           expect(await write.tryLock()).toBe(false)

@@ -154,9 +154,12 @@ function held(fixture: RedissonFixture, group: () => ServerGroup): void {
       const lease = await both.node.acquire()
       await sleep(1.3 * WATCHDOG_MS)
       expect([lease.held, await both.java.tryLock()]).toEqual([true, false])
-      await single(scope, both, 0).forceUnlock()
-      await single(scope, both, 1).forceUnlock()
-      await eventually(() => lease.signal.aborted, "the lease's signal is aborted")
+      // If a renewal falls between the two calls, the lease keeps its majority and regains the first member.
+      await eventually(async () => {
+        await single(scope, both, 0).forceUnlock()
+        await single(scope, both, 1).forceUnlock()
+        return lease.signal.aborted
+      }, "the lease's signal is aborted")
       expect(['stolen', 'expired']).toContain(await lease.release())
       await untilTaken(scope, both.group, NONE)
       expect(await both.java.tryLock()).toBe(true)

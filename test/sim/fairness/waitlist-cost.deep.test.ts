@@ -4,7 +4,8 @@ import { afterAll, describe, expect, test, vi } from 'vitest'
 import { REAL_TIMEOUT_MS } from '../each-test.js'
 import { Servers } from '../search/deployments.js'
 import type { Version } from '../search/scenario.js'
-import { OUTSIDER, withFleet, type Fleet, type Member } from './fleet.js'
+import { OUTSIDER } from '../search/scenario.js'
+import { withFleet, type Fleet, type Member } from './fleet.js'
 
 vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 
