@@ -43,7 +43,8 @@ export class ReplicationObserver {
     const { name, argv } = request
     if (name === 'WAIT') this.#recordWait(connection, Number(argv[1]), value)
     else if (name.startsWith('EVAL') && isGrant(value)) this.#recordGrant(connection, argv)
-    else if (name === 'INFO' && argv[1] === 'replication') this.#recordReplicaCount(String(value))
+    else if (name === 'INFO' && (argv[1] ?? 'replication') === 'replication')
+      this.#recordReplicaCount(String(value))
   }
 
   #recordGrant(connection: number, argv: readonly string[]): void {

@@ -98,7 +98,7 @@ test(
     await lock.using(() => undefined)
     await using replica = await addReplica(primary)
     // The grant's reply arrives before the reply to INFO.
-    proxy.dropReply(({ request }) => request?.name === 'INFO' && request.argv[1] === 'replication', 1)
+    proxy.dropReply(({ request }) => request?.name === 'INFO' && request.argv.length === 1, 1)
     const lease = await lock.acquire({ waitTime: 20_000 })
     expect(await commandCount(primary, 'wait')).toBeGreaterThan(0)
     expect([await lease.release(), replica.running]).toEqual(['released', true])

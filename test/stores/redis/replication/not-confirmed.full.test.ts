@@ -102,7 +102,7 @@ test('Holdfast counts the replicas again when it reconnects from a demoted prima
   await primary.send('REPLICAOF', '127.0.0.1', String(next.port))
   await using one = await openInstance(IOREDIS_6, proxy.port)
   const acquiring = one.holdfast.lock('orders').acquire({ waitTime: 60_000 })
-  const isReplicationQuery = ({ argv }: Request): boolean => argv[1] === 'replication'
+  const isReplicationQuery = ({ argv }: Request): boolean => argv.join(' ') === 'INFO'
   await eventually(() => proxy.count(isReplicationQuery) > 0, 'the old primary is queried for its replicas')
   await waitForReplicas(next, 1)
   // The address stays the same, as with a load balancer or a DNS name.

@@ -1,0 +1,71 @@
+import type { InfoFields } from '../../engine/facts.js'
+import type { Clock } from '../../util/clock.js'
+import { AdapterError, type ClientAdapter, type RawReply } from './clients/adapter.js'
+import { isPermissionError } from './clients/errors.js'
+import { parseInfoFields } from './clients/replies.js'
+import { withReplyTimeout } from './errors.js'
+
+/** Short, so that grants soon start waiting for a new replica, which could be promoted at any time. */
+const READING_TTL_MS = 1_000
+/** Long, because the server logs every refusal. */
+const REFUSAL_TTL_MS = 60_000
+
+/** One answer of a primary to INFO. */
+export interface Reading {
+  /** The primary's identifier, from {@link ClientAdapter.primaryOf}. */
+  readonly primary: string
+  /** Empty if INFO was refused. A proxy may omit any field. */
+  readonly info: InfoFields
+  /** Set if an ACL, a managed service or a proxy refused INFO. */
+  readonly refusal: AdapterError | undefined
+  /** Until when the reading, and whatever is derived from it, may be used. */
+  readonly freshUntilMs: number
+}
+
+/** Reads the state of each primary with one INFO, which everything that depends on that state shares. */
+export class ServerState {
+  readonly #adapter: ClientAdapter
+  readonly #clock: Clock
+  readonly #timeoutMs: number
+  readonly #pendingReadings = new Map<string, Promise<Reading>>()
+
+  constructor(adapter: ClientAdapter, clock: Clock, timeoutMs: number) {
+    this.#adapter = adapter
+    this.#clock = clock
+    this.#timeoutMs = timeoutMs
+  }
+
+  /**
+   * Reads the state of a key's primary, or joins a reading that is under way. A refusal is a reading too. Rejects only
+   * with {@link AdapterError}.
+   */
+  read(key: string): Promise<Reading> {
+    const primary = this.#adapter.primaryOf(key)
+    const pendingReading =
+      this.#pendingReadings.get(primary) ??
+      this.#takeReading(key, primary).finally(() => this.#pendingReadings.delete(primary))
+    this.#pendingReadings.set(primary, pendingReading)
+    return pendingReading
+  }
+
+  async #takeReading(key: string, primary: string): Promise<Reading> {
+    let answer = await this.#query(['INFO'], key)
+    // An ACL can allow a single section, and grants must then still wait for the replicas.
+    if (answer instanceof AdapterError && isPermissionError(answer.message))
+      answer = await this.#query(['INFO', 'replication'], key)
+    const nowMs = this.#clock.now()
+    return answer instanceof AdapterError
+      ? { primary, info: new Map(), refusal: answer, freshUntilMs: nowMs + REFUSAL_TTL_MS }
+      : { primary, info: parseInfoFields(answer), refusal: undefined, freshUntilMs: nowMs + READING_TTL_MS }
+  }
+
+  /** Returns the reply, or the server's refusal. */
+  async #query(command: readonly string[], key: string): Promise<RawReply | AdapterError> {
+    try {
+      return await withReplyTimeout(this.#timeoutMs, this.#adapter.query(command, key))
+    } catch (error) {
+      if (error instanceof AdapterError && error.kind === 'refused') return error
+      throw error
+    }
+  }
+}
