@@ -118,14 +118,7 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
     ['KEYS', '{*:rwlock_timeout:*'],
   ]
   const repairCommands = await buildRepairCommands(connection, removalContext)
-  await connection.send(
-    'CONFIG',
-    'SET',
-    'maxmemory-policy',
-    'allkeys-random',
-    'maxmemory-eviction-tenacity',
-    100,
-  )
+  await connection.send('CONFIG', 'SET', 'maxmemory-eviction-tenacity', 100)
   // The filler keys only use up memory. In a cluster they must be stored on this server, so use the name of
   // one of its locks as their hash tag.
   const fillerPrefix = `{${specs[0]?.name ?? ''}} filler `
@@ -138,9 +131,10 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
   // between commands, never during one.
   const replies = await sendPipelined(connection, [
     ...snapshotCommands,
-    ['CONFIG', 'SET', 'maxmemory', memoryLimitBytes],
+    ['CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random', 'maxmemory', memoryLimitBytes],
     ['PING'],
-    ['CONFIG', 'SET', 'maxmemory', 0],
+    // With the evicting policy left in place, Holdfast would refuse all grants for the next 10 s.
+    ['CONFIG', 'SET', 'maxmemory-policy', 'noeviction', 'maxmemory', 0],
     ...repairCommands,
     ...snapshotCommands,
   ])

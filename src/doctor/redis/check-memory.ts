@@ -27,7 +27,7 @@ function evictionFinding(finding: FindingFactory, policy: string, limit: string)
   return finding('error', 'eviction', {
     what: `maxmemory is ${limit} and maxmemory-policy is ${policy}.`,
     consequence:
-      'when memory is full the server evicts keys, including locks, so a second process can acquire a lock that is still held. All lock keys have a TTL, so the volatile policies evict them first.',
+      'when memory is full the server can evict a lock that is still held. Holdfast refuses new locks while it sees young keys being evicted, but a lock that goes before that can get a second holder.',
     remedy: NO_EVICTION_REMEDY,
   })
 }

@@ -45,7 +45,7 @@ export class OwnedRedisEngine extends RedisEngine {
     return ''
   }
 
-  stayConnectedFor(holds: () => readonly unknown[]): void {
+  override stayConnectedFor(holds: () => readonly unknown[]): void {
     this.#ownership.reconnectPace.isHolding = () => holds().length > 0
   }
 

@@ -14,6 +14,8 @@ const REFUSAL_TTL_MS = 60_000
 export interface Reading {
   /** The primary's identifier, from {@link ClientAdapter.primaryOf}. */
   readonly primary: string
+  /** The key whose primary was asked. */
+  readonly key: string
   /** Empty if INFO was refused. A proxy may omit any field. */
   readonly info: InfoFields
   /** Set if an ACL, a managed service or a proxy refused INFO. */
@@ -27,12 +29,31 @@ export class ServerState {
   readonly #adapter: ClientAdapter
   readonly #clock: Clock
   readonly #timeoutMs: number
+  readonly #latest = new Map<string, { readonly reading: Reading; readonly generation: number }>()
+  readonly #listeners: ((reading: Reading) => void)[] = []
   readonly #pendingReadings = new Map<string, Promise<Reading>>()
 
   constructor(adapter: ClientAdapter, clock: Clock, timeoutMs: number) {
     this.#adapter = adapter
     this.#clock = clock
     this.#timeoutMs = timeoutMs
+  }
+
+  /** Calls `listener` with every reading, before those who asked for it get it. */
+  onReading(listener: (reading: Reading) => void): void {
+    this.#listeners.push(listener)
+  }
+
+  primaryOf(key: string): string {
+    return this.#adapter.primaryOf(key)
+  }
+
+  /** Returns the last reading of a key's primary, if it was fresh at `atMs` and the client has not reconnected since. */
+  current(key: string, atMs: number): Reading | undefined {
+    const latest = this.#latest.get(this.#adapter.primaryOf(key))
+    if (latest === undefined || latest.reading.freshUntilMs <= atMs) return undefined
+    const { reading, generation } = latest
+    return generation === this.#generation() || reading.refusal !== undefined ? reading : undefined
   }
 
   /**
@@ -48,15 +69,32 @@ export class ServerState {
     return pendingReading
   }
 
-  async #takeReading(key: string, primary: string): Promise<Reading> {
+  async #takeReading(key: string, knownPrimary: string): Promise<Reading> {
+    const generation = this.#generation()
     let answer = await this.#query(['INFO'], key)
     // An ACL can allow a single section, and grants must then still wait for the replicas.
     if (answer instanceof AdapterError && isPermissionError(answer.message))
       answer = await this.#query(['INFO', 'replication'], key)
     const nowMs = this.#clock.now()
-    return answer instanceof AdapterError
-      ? { primary, info: new Map(), refusal: answer, freshUntilMs: nowMs + REFUSAL_TTL_MS }
-      : { primary, info: parseInfoFields(answer), refusal: undefined, freshUntilMs: nowMs + READING_TTL_MS }
+    // A cluster client may have loaded its slot map only for this query.
+    const primary = knownPrimary || this.#adapter.primaryOf(key)
+    const reading =
+      answer instanceof AdapterError
+        ? { primary, key, info: new Map(), refusal: answer, freshUntilMs: nowMs + REFUSAL_TTL_MS }
+        : {
+            primary,
+            key,
+            info: parseInfoFields(answer),
+            refusal: undefined,
+            freshUntilMs: nowMs + READING_TTL_MS,
+          }
+    this.#latest.set(primary, { reading, generation })
+    for (const listener of this.#listeners) listener(reading)
+    return reading
+  }
+
+  #generation(): number {
+    return this.#adapter.serverGeneration ?? this.#adapter.connectionGeneration
   }
 
   /** Returns the reply, or the server's refusal. */

@@ -111,7 +111,8 @@ export const KNOWN_LIMITS: readonly KnownLimit[] = [
   },
   {
     title: 'A server evicts keys when its memory is full',
-    steps: 'The lock is granted; other clients write until `maxmemory` is reached',
+    steps:
+      'The lock is granted; other clients write until `maxmemory` is reached; the limit is lifted, and a new process asks',
     reproduce: () => eviction('allkeys-random'),
     remedies: [
       { what: '`maxmemory-policy noeviction`', then: 'one holder', trial: () => eviction('noeviction') },
@@ -274,6 +275,8 @@ async function eviction(policy: string): Promise<Verdict> {
   const first = await granted(clients.join(server.port).lock(NAME).tryAcquire(LEASE))
   for (let count = 0; count < 20_000 && (await server.send('EXISTS', NAME)) === 1; count++)
     if (await isFull(server, count)) break
+  // A new process cannot see evictions that have ended.
+  await server.send('CONFIG', 'SET', 'maxmemory', 0)
   return verdictOf(first, await clients.join(server.port).lock(NAME).tryAcquire(LEASE))
 }
 

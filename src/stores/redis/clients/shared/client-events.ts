@@ -1,6 +1,6 @@
 interface ClientEmitter {
-  on(event: string, listener: () => void): unknown
-  off(event: string, listener: () => void): unknown
+  on(event: string | symbol, listener: () => void): unknown
+  off(event: string | symbol, listener: () => void): unknown
 }
 
 /** The listeners for one list of events on one client, and a function that detaches them from the client. */
@@ -13,7 +13,7 @@ interface ListenerGroup {
  * The listener groups of each client. The inner map is keyed by the array of event names, compared by
  * reference.
  */
-const groupsByClient = new WeakMap<ClientEmitter, Map<readonly string[], ListenerGroup>>()
+const groupsByClient = new WeakMap<ClientEmitter, Map<readonly (string | symbol)[], ListenerGroup>>()
 
 /**
  * Calls `listener` whenever the client emits one of `events`. Callers that pass the same array instance share
@@ -21,10 +21,10 @@ const groupsByClient = new WeakMap<ClientEmitter, Map<readonly string[], Listene
  */
 export function onClientEvents(
   client: ClientEmitter,
-  events: readonly string[],
+  events: readonly (string | symbol)[],
   listener: () => void,
 ): () => void {
-  const groups = groupsByClient.get(client) ?? new Map<readonly string[], ListenerGroup>()
+  const groups = groupsByClient.get(client) ?? new Map<readonly (string | symbol)[], ListenerGroup>()
   groupsByClient.set(client, groups)
   const group = groups.get(events) ?? attachGroup(client, events)
   groups.set(events, group)
@@ -38,7 +38,7 @@ export function onClientEvents(
   }
 }
 
-function attachGroup(client: ClientEmitter, events: readonly string[]): ListenerGroup {
+function attachGroup(client: ClientEmitter, events: readonly (string | symbol)[]): ListenerGroup {
   const listeners: ListenerGroup['listeners'] = new Set()
   const notify = (): void => {
     for (const { listener } of listeners) listener()

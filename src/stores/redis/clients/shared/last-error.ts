@@ -22,6 +22,8 @@ const AFTER_REFUSAL_PATTERN = /EPIPE|ECONNRESET|Socket closed unexpectedly|^time
 
 /** Remembers a client's most recent connection error, so that error messages can include it. */
 export class LastErrorTracker {
+  /** How many errors the client has reported. */
+  count = 0
   #error: Error | undefined
   #recordedAtMs = -Infinity
   #wasReady = false
@@ -35,6 +37,7 @@ export class LastErrorTracker {
 
   /** Records a connection error, and notifies the login listeners if it is a rejected password. */
   record(error: unknown): void {
+    this.count += 1
     const connectionError = connectionErrorOf(error)
     if (UNINFORMATIVE_ERROR_PATTERN.test(connectionError.message) && this.error !== undefined) return
     if (this.#isRefused && AFTER_REFUSAL_PATTERN.test(connectionError.message) && this.error !== undefined)

@@ -1,0 +1,141 @@
+import { EngineError, abandonedError, asUnknown, type Delivery, type Engine } from '../../engine/engine.js'
+import { isGranted, type AcquireOperation } from '../../engine/grants.js'
+import type { Operation, ReplyOf } from '../../engine/operations.js'
+import { pause, type Clock } from '../../util/clock.js'
+import { translateError } from './errors.js'
+import { EvictionMeter, MIN_SPAN_MS, type EvictionVerdict } from './evictions.js'
+import { Restarts } from './restarts.js'
+import type { Reading, ServerState } from './server-state.js'
+
+const RESTART_OBSTACLE =
+  'the server has just restarted, and grants wait until holders have checked their locks'
+
+const ignore = (): void => undefined
+
+/** Withholds new locks while a server may have dropped held ones, and their holders cannot know that yet. */
+export class GrantGate {
+  readonly #state: ServerState
+  readonly #clock: Clock
+  readonly #engine: Pick<Engine, 'execute'>
+  readonly #restarts = new Restarts()
+  readonly #meters = new Map<string, EvictionMeter>()
+  /** The primaries that may be evicting locks. */
+  readonly #verdicts = new Map<string, Exclude<EvictionVerdict, 'safe'>>()
+
+  constructor(state: ServerState, clock: Clock, engine: Pick<Engine, 'execute'>) {
+    this.#state = state
+    this.#clock = clock
+    this.#engine = engine
+    state.onReading((reading) => this.#record(reading))
+  }
+
+  /** Whether an acquire must go through {@link runIfRecovered}, because its server was last seen evicting locks. */
+  isClosedFor(operation: AcquireOperation): boolean {
+    return this.#verdicts.size > 0 && namesOf(operation).some((name) => this.#isEvicting(name))
+  }
+
+  /** Sends an acquire only if the evictions have ended, because its own keys would cause more of them. */
+  async runIfRecovered<O extends AcquireOperation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
+    for (const name of namesOf(operation)) {
+      const reading = await this.#currentReading(name, this.#clock.now())
+      if (this.#isEvicting(name)) throw evictionError(reading)
+    }
+    if (delivery.abandoned) throw abandonedError()
+    return this.#engine.execute(operation, delivery)
+  }
+
+  /**
+   * Passes on the reply to an acquire that has just been sent, once its server is known to keep locks. An outdated
+   * reading is renewed meanwhile, so that it adds no round trip.
+   */
+  admit<O extends Operation>(
+    operation: O & AcquireOperation,
+    pendingReply: Promise<ReplyOf<O>>,
+    delivery: Delivery,
+  ): Promise<ReplyOf<O>> {
+    const sentAtMs = this.#clock.now()
+    const names = namesOf(operation)
+    for (const name of names)
+      if (this.#state.current(name, sentAtMs) === undefined) this.#state.read(name).catch(ignore)
+    return pendingReply.then((reply) => {
+      if (!isGranted(reply) || this.#isOpen(names, sentAtMs)) return reply
+      return this.#holdBack(names, sentAtMs, delivery)
+        .then((hasPaused) =>
+          // The grant may have come from the server's previous life. Repeating an acquire is safe.
+          hasPaused && !delivery.abandoned ? this.#engine.execute<O>(operation, delivery) : reply,
+        )
+        .catch((error: unknown) => {
+          // The server has granted, so the caller must undo that.
+          throw asUnknown(error)
+        })
+    })
+  }
+
+  #isOpen(names: readonly string[], sentAtMs: number): boolean {
+    if (this.#restarts.isPending || this.#verdicts.size > 0) return false
+    for (const name of names) if (this.#state.current(name, sentAtMs) === undefined) return false
+    return true
+  }
+
+  /** Resolves to true after the pause that a restart requires, and otherwise to false. Rejects if locks are evicted. */
+  async #holdBack(names: readonly string[], sentAtMs: number, delivery: Delivery): Promise<boolean> {
+    let pauseMs = 0
+    for (const name of names) {
+      // The reading that is under way may fail, or may precede a reconnection. The next one follows the grant.
+      if (this.#state.current(name, sentAtMs) === undefined) await this.#state.read(name).catch(ignore)
+      let reading = await this.#currentReading(name, sentAtMs)
+      if (this.#verdicts.get(reading.primary) === 'doubtful') {
+        delivery.obstacle = 'the server is full, and Holdfast is checking whether it evicts locks'
+        await pause(this.#clock, MIN_SPAN_MS + 50, false)
+        reading = await this.#read(name)
+      }
+      if (this.#verdicts.get(reading.primary) === 'evicting') throw evictionError(reading)
+      pauseMs = Math.max(pauseMs, this.#restarts.pauseMs(reading.primary, this.#clock.now()))
+    }
+    if (pauseMs === 0) return false
+    delivery.obstacle = RESTART_OBSTACLE
+    await pause(this.#clock, pauseMs, false)
+    return true
+  }
+
+  #isEvicting(name: string): boolean {
+    return this.#verdicts.get(this.#state.primaryOf(name)) === 'evicting'
+  }
+
+  async #currentReading(name: string, atMs: number): Promise<Reading> {
+    return this.#state.current(name, atMs) ?? this.#read(name)
+  }
+
+  async #read(name: string): Promise<Reading> {
+    try {
+      return await this.#state.read(name)
+    } catch (error) {
+      translateError(error)
+      throw error
+    }
+  }
+
+  #record(reading: Reading): void {
+    const { primary, info } = reading
+    const nowMs = this.#clock.now()
+    this.#restarts.record(reading, nowMs)
+    const meter = this.#meters.get(primary) ?? new EvictionMeter()
+    this.#meters.set(primary, meter)
+    const verdict = meter.judge(info, nowMs)
+    if (verdict === 'safe') this.#verdicts.delete(primary)
+    else this.#verdicts.set(primary, verdict)
+  }
+}
+
+function namesOf(operation: AcquireOperation): readonly string[] {
+  return operation.op === 'multi.acquire' ? operation.names : [operation.name]
+}
+
+function evictionError({ primary, info }: Reading): EngineError {
+  const server = primary === '' ? 'The server' : `The server ${primary}`
+  return new EngineError(
+    `${server} is full, and its maxmemory-policy ${String(info.get('maxmemory_policy'))} is evicting keys as young as held locks, ` +
+      'so a lock could get two holders. Free some memory, raise maxmemory, or keep locks on a server with the policy noeviction',
+    { kind: 'unavailable', outcome: 'not-applied' },
+  )
+}
