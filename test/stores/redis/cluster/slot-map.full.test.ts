@@ -89,6 +89,52 @@ test.each(NODE_REDIS_CLIENTS)(
   60_000,
 )
 
+test.each(NODE_REDIS_CLIENTS)(
+  '$name does not reload a map that has not changed',
+  async ({ open }) => {
+    await using cluster = await startCluster({ primaries: 1, replicas: 0, noFailover: true })
+    const [primary] = cluster.nodes as [RedisServer]
+    const client = await open(cluster.port)
+    using _closing = { [Symbol.dispose]: () => client.destroy() }
+    const raw = client.raw as NodeRedisCluster
+    // A reload replaces every shard, and also empties the client-side cache.
+    const [shard] = raw.slots
+
+    await primary.send('CONFIG', 'RESETSTAT')
+    await eventually(async () => {
+      refreshTopology(raw)
+      return (await commandCount(primary, 'cluster\\|slots')) >= 3
+    }, 'several readings of the map')
+    expect(raw.slots[0] === shard).toBe(true)
+  },
+  60_000,
+)
+
+test.each(NODE_REDIS_CLIENTS)(
+  '$name follows a failover in a cluster that has lost a slot',
+  async ({ open }) => {
+    await using cluster = await startCluster({ primaries: 2, noFailover: true })
+    const [primary, , successor] = cluster.nodes as [RedisServer, RedisServer, RedisServer]
+    const client = await open(cluster.port)
+    using _closing = { [Symbol.dispose]: () => client.destroy() }
+    const raw = client.raw as NodeRedisCluster
+
+    await eventually(async () => {
+      // Gossip can give the slot back to a node that has dropped it.
+      await Promise.allSettled(cluster.nodes.map((node) => node.send('CLUSTER', 'DELSLOTS', 16_383)))
+      const infos = await Promise.all(cluster.nodes.map((node) => node.send('CLUSTER', 'INFO')))
+      return infos.every((info) => String(info).includes('cluster_slots_assigned:16383'))
+    }, 'no node serves the slot')
+    primary.pause()
+    await successor.send('CLUSTER', 'FAILOVER', 'TAKEOVER')
+    await eventually(() => {
+      refreshTopology(raw)
+      return addressOf(raw, KEY) === `127.0.0.1:${successor.port}`
+    }, 'the client has the new map')
+  },
+  60_000,
+)
+
 test('`connect()` finds a cluster through a seed after all known nodes are gone', async () => {
   await using before = await startCluster({ primaries: 1 })
   await using after = await startCluster({ primaries: 1, replicas: 0 })

@@ -10,7 +10,7 @@ const MIN_REFRESH_INTERVAL_MS = 500
  */
 const MAX_MAP_AGE_MS = 4_000
 
-interface SlotRange {
+export interface SlotRange {
   readonly from: number
   readonly to: number
   readonly address: string
