@@ -1,9 +1,16 @@
 import { keepAliveDuring } from '../../util/process-ref.js'
-import { withReplyTimeout, translateError } from './errors.js'
+import { awaitReadiness, withReplyTimeout, translateError } from './errors.js'
 import type { ClientAdapter, RawReply } from './clients/adapter.js'
 
 /** The COUNT of each SCAN call. Scanning this many keys blocks the server for about a millisecond. */
 const SCAN_COUNT = '1000'
+
+/** Rejects with `EngineError` if the client is in the wrong database, where a scan would find no locks. */
+export async function prepareScan(adapter: ClientAdapter, timeoutMs: number): Promise<void> {
+  // Such a client may need a further step before its first command: SELECT, or a connection without the prefix.
+  if (adapter.database !== 0 || adapter.keyPrefix !== '') await awaitReadiness(adapter, timeoutMs)
+  if (adapter.selectionError !== undefined) translateError(adapter.selectionError)
+}
 
 /**
  * Yields the keys that match a pattern on all primaries, one page at a time. As with SCAN, a key may appear

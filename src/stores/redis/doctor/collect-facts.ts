@@ -5,7 +5,7 @@ import type { ProbeResult, RedisFacts, FactsRequest, UnavailableServer } from '.
 import { AdapterError, type ChannelKind, type ClientAdapter } from '../clients/adapter.js'
 import type { SubscriberEvents, SubscriberAdapter } from '../clients/adapter.js'
 import { withTimeout } from '../../../util/timeouts.js'
-import { withReplyTimeout } from '../errors.js'
+import { awaitReadiness, withReplyTimeout } from '../errors.js'
 import { SHARDED_PUBSUB_PROBE } from '../topology.js'
 import { ACL_REQUIREMENTS } from './requirements.js'
 import { collectPrimaryFacts } from './primary.js'
@@ -75,14 +75,7 @@ export async function collectFacts(
 }
 
 async function waitUntilReady(adapter: ClientAdapter, timeoutMs: number): Promise<string | undefined> {
-  if (adapter.readiness === 'waiting') {
-    let removeListener = ignore
-    const ready = new Promise<void>((resolve) => {
-      removeListener = adapter.onceReady(resolve)
-    })
-    await withTimeout(timeoutMs, ready, true).catch(ignore)
-    removeListener()
-  }
+  await awaitReadiness(adapter, timeoutMs)
   switch (adapter.readiness) {
     case 'ready':
       return undefined
@@ -90,6 +83,8 @@ async function waitUntilReady(adapter: ClientAdapter, timeoutMs: number): Promis
       return 'the client is closed, or its connect() was never called'
     case 'subscriber':
       return 'the client is in subscriber mode and cannot run commands'
+    case 'wrong-database':
+      return adapter.selectionError?.message
     case 'waiting':
       return `the client did not connect within ${String(timeoutMs)} ms${lastErrorSuffix(adapter)}`
   }
