@@ -59,10 +59,13 @@ export class GrantGate {
       if (this.#state.current(name, sentAtMs) === undefined) this.#state.read(name).catch(ignore)
     return pendingReply.then((reply) => {
       if (!isGranted(reply) || this.#isOpen(names, sentAtMs)) return reply
+      const { generation } = this.#state
       return this.#holdBack(names, sentAtMs, delivery)
         .then((hasPaused) =>
-          // The grant may have come from the server's previous life. Repeating an acquire is safe.
-          hasPaused && !delivery.abandoned ? this.#engine.execute<O>(operation, delivery) : reply,
+          // If the client has reconnected since the grant, the restart may have erased it. Repeating an acquire is safe.
+          hasPaused && generation !== this.#state.generation && !delivery.abandoned
+            ? this.#engine.execute<O>(operation, delivery)
+            : reply,
         )
         .catch((error: unknown) => {
           // The server has granted, so the caller must undo that.

@@ -39,6 +39,11 @@ export class ServerState {
     this.#timeoutMs = timeoutMs
   }
 
+  /** Changes whenever the client may have reconnected. */
+  get generation(): number {
+    return this.#adapter.serverGeneration ?? this.#adapter.connectionGeneration
+  }
+
   /** Calls `listener` with every reading, before those who asked for it get it. */
   onReading(listener: (reading: Reading) => void): void {
     this.#listeners.push(listener)
@@ -53,7 +58,7 @@ export class ServerState {
     const latest = this.#latest.get(this.#adapter.primaryOf(key))
     if (latest === undefined || latest.reading.freshUntilMs <= atMs) return undefined
     const { reading, generation } = latest
-    return generation === this.#generation() || reading.refusal !== undefined ? reading : undefined
+    return generation === this.generation || reading.refusal !== undefined ? reading : undefined
   }
 
   /**
@@ -70,7 +75,7 @@ export class ServerState {
   }
 
   async #takeReading(key: string, knownPrimary: string): Promise<Reading> {
-    const generation = this.#generation()
+    const generation = this.generation
     let answer = await this.#query(['INFO'], key)
     // An ACL can allow a single section, and grants must then still wait for the replicas.
     if (answer instanceof AdapterError && isPermissionError(answer.message))
@@ -91,10 +96,6 @@ export class ServerState {
     this.#latest.set(primary, { reading, generation })
     for (const listener of this.#listeners) listener(reading)
     return reading
-  }
-
-  #generation(): number {
-    return this.#adapter.serverGeneration ?? this.#adapter.connectionGeneration
   }
 
   /** Returns the reply, or the server's refusal. */

@@ -130,6 +130,16 @@ test('a call that cannot wait out the pause names the restart, and leaves no loc
   await eventually(async () => (await server.send('EXISTS', 'a')) === 0, 'the grant is undone')
 })
 
+test('a grant that a second restart erases during the pause is taken again', async () => {
+  const server = stoppedLast(await startRedis())
+  const holdfast = await afterRestart(server, { commandTimeout: 30_000 })
+  const lease = holdfast.lock('a').tryAcquire()
+  await eventually(async () => (await server.send('EXISTS', 'a')) === 1, 'the server has granted')
+  await server.restart()
+  const { owner } = (await lease) ?? {}
+  expect(await server.send('HKEYS', 'a')).toEqual([owner])
+})
+
 test('a user who may not run INFO is granted locks after a restart', async () => {
   const server = stoppedLast(await startRedis({ config: ['user default on nopass ~* &* +@all -info'] }))
   const holdfast = await afterRestart(server, {})
