@@ -1,5 +1,6 @@
 /** A server that restarts without its data has lost every lock, and their holders must hear of it first. */
-import { createHoldfast, type Holdfast, type HoldfastOptions } from 'holdfast'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { createHoldfast, type Holdfast, type HoldfastOptions, type WakeupEvent } from 'holdfast'
 import { expect, onTestFinished, test } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { CLIENTS, type ClientKind } from '../../../contract/clients.js'
@@ -39,13 +40,21 @@ async function overlapsAfter(
   endpoint: Endpoint,
 ): Promise<string[]> {
   const results: Promise<string[]>[] = []
+  const subscribed = new Set<string>()
+  const onWakeup = (event: unknown): void => {
+    const { lock, cause } = event as WakeupEvent
+    if (cause === 'resync') subscribed.add(lock)
+  }
+  subscribe('holdfast:wakeup', onWakeup)
+  onTestFinished(() => void unsubscribe('holdfast:wakeup', onWakeup))
   for (const kind of kinds) {
     const name = `{a}${kind.name}`
     const lease = await (await join(kind, endpoint, RARE_RENEWALS)).lock(name).acquire()
     const lock = (await join(kind, endpoint)).lock(name)
     expect(await lock.tryAcquire()).toBeNull()
-    results.push(lock.using({ waitTime: 60_000, pollInterval: 50 }, () => (lease.held ? [kind.name] : [])))
+    results.push(lock.using({ waitTime: 60_000 }, () => (lease.held ? [kind.name] : [])))
   }
+  await eventually(() => subscribed.size === kinds.length, 'all waiters have subscribed')
   await restart()
   return (await Promise.all(results)).flat()
 }
