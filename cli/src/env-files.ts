@@ -6,7 +6,14 @@ import { hasStrayInvisibleCharacter } from '../../src/util/invisible-characters.
 import { EXIT_CODES, Exit } from './exit.js'
 import { quoted } from './output/text.js'
 
-const STORE_VARIABLES = ['HOLDFAST_URL', 'HOLDFAST_PREFIX', 'HOLDFAST_TABLE', 'HOLDFAST_FENCING_TOKENS']
+const STORE_VARIABLES = [
+  'HOLDFAST_URL',
+  'HOLDFAST_PREFIX',
+  'HOLDFAST_TABLE',
+  'HOLDFAST_FENCING_TOKENS',
+  'HOLDFAST_ACKS',
+  'HOLDFAST_RENEWALS',
+]
 
 const STRAY_TEXT_PATTERNS = [
   [/\r/, 'a carriage return (Windows line ending)'],

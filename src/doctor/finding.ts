@@ -46,6 +46,7 @@ export const FINDING_CODES = [
   'no-quorum',
   'no-release-on-exit',
   'no-replica',
+  'no-witness',
   'not-primary',
   'not-told',
   'old-transaction',

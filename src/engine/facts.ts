@@ -150,6 +150,11 @@ export interface PrimaryFacts {
    */
   readonly writeRefusal?: string | undefined
   readonly wait: ProbeResult<true>
+  /**
+   * How many replicas could take over, according to the Sentinels or the cluster's other primaries. Undefined if the
+   * client has neither.
+   */
+  readonly promotable?: ProbeResult<number> | undefined
   /** Whether the server supports sharded pub/sub, as probed with PUBSUB SHARDNUMSUB. */
   readonly sharded: ProbeResult<boolean>
   /** The reply to CLUSTER INFO, if the server is part of a cluster. */

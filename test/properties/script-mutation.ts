@@ -36,6 +36,7 @@ export function withScript(adapter: ClientAdapter, script: Script): ClientAdapte
     primaries: () => adapter.primaries(),
     queryAt: (address, command) => adapter.queryAt(address, command),
     openConnection: (address) => adapter.openConnection(address),
+    openPrimary: (address) => adapter.openPrimary(address),
     harmfulSettings: () => adapter.harmfulSettings(),
     createSubscriber: (events, sharded) => adapter.createSubscriber(events, sharded),
     close: () => adapter.close(),

@@ -12,6 +12,8 @@ import { escapeLines } from '../output/text.js'
 import { readUrlFile } from '../url-file.js'
 
 const TOKEN_SOURCES = ['counter', 'clock']
+const ACKS_KEYWORDS = ['any', 'majority', 'all']
+const BOOLEANS = ['true', 'false']
 
 /** Adds the options that every command accepts. Call it before adding commands, which inherit the output settings. */
 export function addGlobalOptions(holdfast: Command): void {
@@ -30,6 +32,17 @@ export function addGlobalOptions(holdfast: Command): void {
         .choices(TOKEN_SOURCES)
         .argParser(parseTokenSource)
         .env('HOLDFAST_FENCING_TOKENS'),
+    )
+    .addOption(
+      new Option('--acks <count>', 'Redis replicas that must confirm a lock: a number, any, majority or all')
+        .argParser(parseAcks)
+        .env('HOLDFAST_ACKS'),
+    )
+    .addOption(
+      new Option('--renewals <boolean>', 'with false, renewals do not wait for Redis replicas')
+        .choices(BOOLEANS)
+        .argParser(parseRenewals)
+        .env('HOLDFAST_RENEWALS'),
     )
     .option('--json', 'print JSON')
     .configureOutput({
@@ -59,6 +72,9 @@ function resolveOptions(holdfast: Command): void {
   }
   if (isFromEnv('table'))
     holdfast.setOptionValue('table', cleanTable(table)).setOptionValue('tableFromEnv', true)
+  for (const option of ['acks', 'renewals'])
+    if (holdfast.getOptionValueSource(option) === 'cli')
+      holdfast.setOptionValue('replicationFlag', `--${option}`)
   checkVariableNames(process.env, prefix)
   if (isFromEnv('prefix')) checkPrefixVariable(prefix)
   if (url === undefined && urlFile === undefined) throw missingAddress(process.env)
@@ -66,9 +82,27 @@ function resolveOptions(holdfast: Command): void {
   if (warning !== undefined) log(`Warning: ${warning}`)
 }
 
-/** The variable may have the same leftovers of an env file as `HOLDFAST_TABLE`. The flag may not. */
+/** A variable may have the same leftovers of an env file as `HOLDFAST_TABLE`, or be empty. A flag may not. */
+function cleanIfFrom(variable: string, text: string): string | undefined {
+  return text === process.env[variable] ? cleanTable(text) : text
+}
+
 function parseTokenSource(text: string): string {
-  const source = text === process.env['HOLDFAST_FENCING_TOKENS'] ? (cleanTable(text) ?? 'counter') : text
-  if (TOKEN_SOURCES.includes(source)) return source
-  throw new InvalidArgumentError(`Allowed choices are ${TOKEN_SOURCES.join(', ')}.`)
+  return checkChoice(cleanIfFrom('HOLDFAST_FENCING_TOKENS', text) ?? 'counter', TOKEN_SOURCES)
+}
+
+function parseAcks(text: string): string | number {
+  const acks = cleanIfFrom('HOLDFAST_ACKS', text)
+  if (acks === undefined || ACKS_KEYWORDS.includes(acks)) return acks ?? ''
+  if (/^\d{1,9}$/.test(acks)) return Number(acks)
+  throw new InvalidArgumentError(`It must be a whole number, or one of ${ACKS_KEYWORDS.join(', ')}.`)
+}
+
+function parseRenewals(text: string): boolean {
+  return checkChoice(cleanIfFrom('HOLDFAST_RENEWALS', text) ?? 'true', BOOLEANS) === 'true'
+}
+
+function checkChoice(text: string, choices: readonly string[]): string {
+  if (choices.includes(text)) return text
+  throw new InvalidArgumentError(`Allowed choices are ${choices.join(', ')}.`)
 }

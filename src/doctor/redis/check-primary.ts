@@ -51,6 +51,7 @@ export function checkPrimary(
         info: infoFields,
         minReplicas: getSetting('min-replicas-to-write'),
         wait: primary.wait,
+        promotable: primary.promotable,
         replication: options.replication,
       },
       finding,

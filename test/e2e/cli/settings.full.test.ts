@@ -12,6 +12,7 @@ import {
   missingAddress,
 } from '../../../cli/src/env-files.js'
 import { readUrlFile } from '../../../cli/src/url-file.js'
+import { startReplicas } from '../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 import { holdfast, PROGRAM, RunningProcess } from './shell.js'
 
@@ -220,6 +221,34 @@ test('--fencing-tokens and HOLDFAST_FENCING_TOKENS select clock tokens, which Zo
   const refused = await withEnv({ ...env, HOLDFAST_URL: `zookeeper://127.0.0.1:${server.port}/locks` }, 'ls')
   expect(refused.code).toBe(64)
   expect(refused.err).toContain('not supported on ZooKeeper, whose tokens')
+})
+
+test('--acks, --renewals and their variables set the replication option', async () => {
+  await using servers = await startReplicas({ replicas: 1 })
+  const findingsWith = async (env: NodeJS.ProcessEnv, ...flags: readonly string[]) =>
+    (await withEnv({ HOLDFAST_URL: servers.primary.url, ...env }, 'doctor', '--json', ...flags)).out
+  expect(await findingsWith({ HOLDFAST_ACKS: '', HOLDFAST_RENEWALS: '' })).not.toMatch(
+    /replication-(off|unmet)/,
+  )
+  expect(await findingsWith({ HOLDFAST_ACKS: '"2"\r', HOLDFAST_RENEWALS: 'false' })).toMatch(
+    /asks for 2 replicas[^]*renewals: false/,
+  )
+  expect(await findingsWith({ HOLDFAST_ACKS: '2' }, '--acks', 'majority', '--renewals', 'false')).toMatch(
+    /^(?![^]*unmet)[^]*renewals: false/,
+  )
+})
+
+test.for([
+  [{}, ['--acks', 'most'], 64, /whole number, or one of any, majority, all/],
+  [{}, ['--acks', ''], 64, /whole number/],
+  [{ HOLDFAST_RENEWALS: 'no' }, [], 64, /HOLDFAST_RENEWALS.* true, false/],
+  [{ HOLDFAST_URL: 'memory:' }, ['--acks', '1'], 64, /--acks applies only to Redis/],
+  [{ HOLDFAST_URL: 'memory:', HOLDFAST_ACKS: '1' }, [], 0, /exists only inside this process/],
+] as const)('with %j and %j, `ls` exits with %i', async ([env, flags, code, err]) => {
+  expect(await withEnv(env, 'ls', ...flags)).toMatchObject({
+    code,
+    err: expect.stringMatching(err) as unknown,
+  })
 })
 
 test('an empty --fencing-tokens is refused, because a script may have meant clock', async () => {

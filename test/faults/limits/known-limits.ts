@@ -55,9 +55,9 @@ export const KNOWN_LIMITS: readonly KnownLimit[] = [
     reproduce: () => failover({ acks: 0 }),
     remedies: [
       {
-        what: "`replication` as by default (`acks: 'any'`)",
+        what: '`replication` as by default',
         then: 'refused',
-        trial: () => failover({ acks: 'any' }),
+        trial: () => failover({}),
       },
     ],
   },
@@ -65,7 +65,7 @@ export const KNOWN_LIMITS: readonly KnownLimit[] = [
     title: 'Of two replicas, the one that lacks the grant takes over',
     steps:
       'One replica is stopped and disconnected; the lock is granted; the primary is killed, and that replica promoted',
-    reproduce: () => wrongReplica({ acks: 'any', timeout: LONG_ACK_TIMEOUT_MS }),
+    reproduce: () => wrongReplica({ timeout: LONG_ACK_TIMEOUT_MS }),
     remedies: [{ what: "`acks: 'all'`", then: 'refused', trial: () => wrongReplica({ acks: 'all' }) }],
   },
   {
@@ -85,12 +85,12 @@ export const KNOWN_LIMITS: readonly KnownLimit[] = [
     title: 'An isolated primary keeps renewing',
     steps:
       'The lock is granted; the replica is promoted; the holder stays on the old primary and extends its lease',
-    reproduce: () => splitWhileHeld({ acks: 1 }),
+    reproduce: () => splitWhileHeld({ acks: 1, renewals: false }),
     remedies: [
       {
-        what: '`replication.renewals`',
+        what: 'a number as `acks`, without `renewals: false`',
         then: 'one holder',
-        trial: () => splitWhileHeld({ acks: 1, renewals: true }),
+        trial: () => splitWhileHeld({ acks: 1 }),
       },
     ],
   },

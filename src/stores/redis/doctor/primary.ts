@@ -18,6 +18,7 @@ import { SHARDED_PUBSUB_PROBE } from '../topology.js'
 import { createQuery, readClock, type ServerQuery } from './query.js'
 import { commandsOf, requiredCommands } from './requirements.js'
 import { collectReplicaFacts } from './replica.js'
+import { probeWitness } from './witness.js'
 import { probeScripting, probePermissions, probeWrite, type PermissionReport } from './permissions.js'
 
 /** Specifies which primary to probe, and for which kinds of lock or synchronizer. */
@@ -56,8 +57,12 @@ export async function collectPrimaryFacts(
   }
   const clockReading = await readClock(query, clock)
   const facts = await queryFacts(query, options, clockReading)
-  const replicas = 'value' in facts.info ? await collectReplicaFacts(adapter, facts.info.value, options) : []
-  return { ...facts, replicas }
+  if ('why' in facts.info) return { ...facts, replicas: [] }
+  const [replicas, promotable] = await Promise.all([
+    collectReplicaFacts(adapter, facts.info.value, options),
+    probeWitness(adapter, facts.info.value, options),
+  ])
+  return { ...facts, replicas, promotable }
 }
 
 type FactsWithoutReplicas = Omit<PrimaryFacts, 'replicas'>

@@ -73,7 +73,7 @@ export function primary({ info = {}, settings = {}, facts = {} }: Overrides = {}
 export function findingsFor(overrides: Overrides = {}): readonly Finding[] {
   const { cluster = false, shardedPubSub = 'auto', checkOptions: standard } = overrides
   return checkPrimary({ cluster, shardedPubSub }, primary(overrides), {
-    replication: { acks: 'all', timeoutMs: 1_000, explicit: true },
+    replication: { acks: 'all', timeoutMs: 1_000, renewals: true },
     clockToleranceMs: 1_000,
     objects: ['lock', 'watch'],
     objectsExplicit: false,

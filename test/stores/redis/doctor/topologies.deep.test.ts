@@ -28,7 +28,7 @@ describe('doctor() on a primary with two replicas', () => {
     expect(codesIn(report)).toEqual(expect.arrayContaining(['min-replicas-off', 'replication-any']))
     expect(codesIn(report)).not.toContain('no-replica')
     expect(findingsWithCode(report, 'replication-any')[0]?.what).toBe(
-      'There are 2 replicas, and a grant waits for any of them.',
+      'There are 2 replicas, and a grant waits for 1 of them.',
     )
   })
 

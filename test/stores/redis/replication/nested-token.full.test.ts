@@ -4,12 +4,12 @@ import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
 import { connectInstance, commandCount, startReplicated } from './fixture.js'
 
 test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
-  'with $name, a nested acquire waits for replicas only if it is issued a fencing token',
+  'with $name and `renewals: false`, a nested acquire waits for replicas only if it is issued a fencing token',
   async (variant) => {
     await using servers = await startReplicated()
     await using one = await connectInstance(variant, servers, {
       commandTimeout: 25_000,
-      replication: { acks: 2, timeout: 20_000 },
+      replication: { acks: 2, timeout: 20_000, renewals: false },
     })
     const [plain, fenced] = [one.holdfast.lock('plain'), one.holdfast.fencedLock('fenced')]
     const [outerPlain, outerFenced] = [await plain.acquire(), await fenced.acquire()]

@@ -1,0 +1,40 @@
+import type { Host } from '../../../address/syntax.js'
+import type { SentinelEndpoint } from '../adapter.js'
+import type { RespTlsOptions } from '../shared/resp-connection.js'
+import type { ClusterOptions, NodeRedisSentinel } from './client.js'
+
+/** The options of a Sentinel client that Holdfast reads. */
+interface SentinelOptions extends Pick<ClusterOptions, 'nodeAddressMap'> {
+  readonly name: string
+  readonly sentinelRootNodes: readonly Host[]
+  readonly sentinelClientOptions?: {
+    readonly username?: string
+    readonly password?: string
+    readonly socket?: RespTlsOptions & { readonly tls?: boolean; readonly family?: number }
+  }
+}
+
+/** Returns the Sentinels that a client was configured with, or undefined if it hides them, as version 5 does. */
+export function nodeRedisSentinels(client: NodeRedisSentinel): readonly SentinelEndpoint[] | undefined {
+  const options = optionsOf(client)
+  if (options === undefined) return undefined
+  const { name: primaryName, nodeAddressMap: map, sentinelClientOptions } = options
+  const { username, password, socket } = sentinelClientOptions ?? {}
+  return options.sentinelRootNodes.map((node) => {
+    const address = `${node.host}:${String(node.port)}`
+    const { host, port } = (typeof map === 'function' ? map(address) : map?.[address]) ?? node
+    const tls = socket?.tls === true ? { ...socket, host, port } : undefined
+    return { host, port, family: socket?.family, tls, primaryName, username, password }
+  })
+}
+
+/** The options are private. But `duplicate` passes them to the constructor of `this`, and `Object` returns its argument. */
+function optionsOf(client: NodeRedisSentinel): SentinelOptions | undefined {
+  try {
+    const options = client.duplicate?.call({ _self: client._self }, {})
+    return options !== undefined && 'sentinelRootNodes' in options ? (options as SentinelOptions) : undefined
+  } catch {
+    // Another version, or an application's wrapper, may need a real client as `this`.
+    return undefined
+  }
+}

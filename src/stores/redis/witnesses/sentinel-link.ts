@@ -1,0 +1,67 @@
+import type { InfoFields } from '../../../engine/facts.js'
+import { withTimeout } from '../../../util/timeouts.js'
+import type { SentinelEndpoint } from '../clients/adapter.js'
+import { RespConnection } from '../clients/shared/resp-connection.js'
+
+/** What one Sentinel knows about a primary, its replicas and the other Sentinels. */
+export interface SentinelView {
+  readonly primary: InfoFields
+  readonly replicas: readonly InfoFields[]
+  readonly peers: readonly InfoFields[]
+}
+
+/** Parses the replies to `SENTINEL MASTER`, `SENTINEL REPLICAS` and `SENTINEL SENTINELS`. */
+export function parseSentinelView([primary, replicas, peers]: readonly unknown[]): SentinelView {
+  return {
+    primary: toFields(primary),
+    replicas: toList(replicas).map(toFields),
+    peers: toList(peers).map(toFields),
+  }
+}
+
+function toList(reply: unknown): readonly unknown[] {
+  return Array.isArray(reply) ? reply : []
+}
+
+function toFields(reply: unknown): InfoFields {
+  const items = toList(reply).map(String)
+  return new Map(items.flatMap((item, index) => (index % 2 === 0 ? [[item, items[index + 1] ?? '']] : [])))
+}
+
+/** A connection to one Sentinel, which opens when it is needed. */
+export class SentinelLink {
+  readonly #endpoint: SentinelEndpoint
+  #connection: RespConnection | undefined
+
+  constructor(endpoint: SentinelEndpoint) {
+    this.#endpoint = endpoint
+  }
+
+  /** Rejects with `ReplyError` if the Sentinel refuses, and with another error if it does not answer. */
+  async view(timeoutMs: number): Promise<SentinelView> {
+    const connection = (this.#connection ??= this.#open())
+    const replies = ['MASTER', 'REPLICAS', 'SENTINELS'].map((subcommand) =>
+      connection.command(['SENTINEL', subcommand, this.#endpoint.primaryName]),
+    )
+    try {
+      return parseSentinelView(await withTimeout(timeoutMs, Promise.all(replies), false))
+    } catch (error) {
+      if (this.#connection === connection) this.close()
+      throw error
+    }
+  }
+
+  close(): void {
+    this.#connection?.close()
+    this.#connection = undefined
+  }
+
+  #open(): RespConnection {
+    const { username, password } = this.#endpoint
+    const connection = new RespConnection(this.#endpoint, { onDrop: () => this.close() })
+    // If the login was needed, its failure shows in the replies that follow.
+    if (password)
+      connection.command(['AUTH', ...(username ? [username] : []), password]).catch(() => undefined)
+    return connection
+  }
+}

@@ -1,0 +1,138 @@
+/** The witness for a client that finds its primary through Sentinels. */
+import type { InfoFields } from '../../../engine/facts.js'
+import { systemClock } from '../../../util/clock.js'
+import { waitAtMost } from '../../../util/timeouts.js'
+import type { SentinelEndpoint } from '../clients/adapter.js'
+import { ReplyError } from '../clients/shared/resp.js'
+import { SentinelLink, type SentinelView } from './sentinel-link.js'
+import { peersToBlockElection, SILENCE_MARGIN_MS } from './witness.js'
+import type { Question, Testimony, Witness } from './witness.js'
+
+/** Sentinels greet each other every 2 s. One that has heard nothing for this long may have been outvoted. */
+const MAX_CONTACT_AGE_MS = 4_000
+
+/** The question to the Sentinels. */
+export interface SentinelQuestion extends Pick<Question, 'prompt' | 'known'> {
+  /** The `run_id` of the server that the client takes for the primary. */
+  readonly runId: string
+  /** How many Sentinels were asked, including those that have not answered. */
+  readonly sentinelCount: number
+}
+
+/** Decides how many replicas could take over. Any Sentinel can name a replica, but it takes half of them to write one off. */
+export function judgeSentinels(views: readonly SentinelView[], question: SentinelQuestion): Testimony {
+  const { prompt, runId, sentinelCount } = question
+  const named = Math.max(...views.map(({ replicas }) => countServers(replicas)))
+  // A Sentinel that has been reset names too few.
+  const known = Math.max(named, question.known)
+  if (prompt >= known) return { known, promotable: known }
+  const counts = views
+    .map((view) => countPromotable(view, runId) ?? known)
+    .sort((left, right) => left - right)
+  const promotable = counts[halfOf(sentinelCount) - 1] ?? known
+  return { known: promotable <= prompt ? named : known, promotable }
+}
+
+/** Whether half of the Sentinels name another server as the primary. */
+export function isReplaced(
+  views: readonly SentinelView[],
+  { runId, sentinelCount }: SentinelQuestion,
+): boolean {
+  // A Sentinel that has not yet reached its primary knows no `runid`.
+  const dissenting = views.filter(({ primary }) => ![runId, ''].includes(primary.get('runid') ?? ''))
+  return dissenting.length >= halfOf(sentinelCount)
+}
+
+function halfOf(count: number): number {
+  return Math.ceil(count / 2)
+}
+
+/** Counts the replicas that one Sentinel cannot write off. Returns undefined if it cannot vouch for the server `runId`. */
+function countPromotable({ primary, replicas, peers }: SentinelView, runId: string): number | undefined {
+  // Any other flag means that the primary seems down, or that a failover has begun.
+  const isSettled = primary.get('runid') === runId && primary.get('flags') === 'master'
+  const contactAgeMs = Math.max(Number(primary.get('last-ok-ping-reply')), peerContactAgeMs(peers))
+  if (!isSettled || contactAgeMs > MAX_CONTACT_AGE_MS) return undefined
+  const isPromotable = (replica: InfoFields): boolean => {
+    const linkDownMs = Number(replica.get('master-link-down-time'))
+    const wasNeverLinked = replica.get('master-link-status') !== 'ok' && linkDownMs <= 0
+    const silentMs = Math.max(Number(replica.get('last-ok-ping-reply')), linkDownMs)
+    return replica.get('runid') !== runId && !wasNeverLinked && silentMs <= contactAgeMs + SILENCE_MARGIN_MS
+  }
+  return countServers(replicas.filter(isPromotable))
+}
+
+/**
+ * Returns how long ago a Sentinel had heard from enough peers to block an election. A greeting carries its sender's
+ * configuration, so it would have announced a failover.
+ */
+function peerContactAgeMs(peers: readonly InfoFields[]): number {
+  const ages = withoutReplacedPeers(peers.map((peer) => Number(peer.get('last-hello-message'))))
+  return [...ages].sort((left, right) => left - right)[peersToBlockElection(ages.length) - 1] ?? 0
+}
+
+/**
+ * Sentinels never forget a peer that was replaced. Those behind one cut fell silent together, so of the silent peers,
+ * only the largest such group counts.
+ */
+function withoutReplacedPeers(ages: readonly number[]): readonly number[] {
+  const silent = ages.filter((age) => age > MAX_CONTACT_AGE_MS)
+  const groups = silent.map((from) => silent.filter((age) => age >= from && age <= from + MAX_CONTACT_AGE_MS))
+  const [largest = []] = groups.sort((left, right) => right.length - left.length)
+  return [...ages.filter((age) => age <= MAX_CONTACT_AGE_MS), ...largest]
+}
+
+/** Sentinels list a server once for each address under which they have met it. */
+function countServers(replicas: readonly InfoFields[]): number {
+  return new Set(replicas.map((replica) => replica.get('runid') || replica.get('name'))).size
+}
+
+/** Asks all the Sentinels that the client was configured with. */
+export class SentinelWitness implements Witness {
+  readonly #links: readonly SentinelLink[]
+  readonly #timeoutMs: number
+  readonly #onReplaced: () => void
+
+  /** `onReplaced` is called when the Sentinels name another primary than the client's server. */
+  constructor(endpoints: readonly SentinelEndpoint[], timeoutMs: number, onReplaced: () => void) {
+    this.#links = endpoints.map((endpoint) => new SentinelLink(endpoint))
+    this.#timeoutMs = timeoutMs
+    this.#onReplaced = onReplaced
+  }
+
+  async ask({ info, prompt, known }: Question): Promise<Testimony | 'absent' | 'silent'> {
+    const runId = info.get('run_id')
+    if (runId === undefined) return 'absent'
+    const question = { runId, prompt, known, sentinelCount: this.#links.length }
+    const { views, refusals } = await this.#collectViews(question)
+    if (question.sentinelCount - refusals < halfOf(question.sentinelCount)) return 'absent'
+    if (views.length === 0) return 'silent'
+    if (isReplaced(views, question)) this.#onReplaced()
+    return judgeSentinels(views, question)
+  }
+
+  close(): void {
+    for (const link of this.#links) link.close()
+  }
+
+  /** Stops waiting as soon as the views suffice, so that one frozen Sentinel delays nothing. */
+  async #collectViews(question: SentinelQuestion): Promise<{ views: SentinelView[]; refusals: number }> {
+    const answers = { views: [] as SentinelView[], refusals: 0 }
+    const enough = new Promise<unknown>((resolve) => {
+      const onView = (view: SentinelView): void => {
+        answers.views.push(view)
+        const isSettled = judgeSentinels(answers.views, question).promotable <= question.prompt
+        if (isSettled || isReplaced(answers.views, question)) resolve(undefined)
+      }
+      const onError = (error: unknown): void => {
+        if (error instanceof ReplyError) answers.refusals += 1
+      }
+      void Promise.all(this.#links.map((link) => link.view(this.#timeoutMs).then(onView, onError))).then(
+        resolve,
+      )
+    })
+    // The call that waits for this count needs the rest of its time.
+    await waitAtMost(this.#timeoutMs / 2, enough, { clock: systemClock, keepAlive: false })
+    return answers
+  }
+}

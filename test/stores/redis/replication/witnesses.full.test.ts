@@ -1,0 +1,186 @@
+/** With no options, only whoever decides failovers may lower the number of replicas that a write waits for. */
+import assert from 'node:assert/strict'
+import { connect, createHoldfast, type Holdfast, type HoldfastOptions } from 'holdfast'
+import { Redis } from 'ioredis'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
+import type { ClientName } from '../../../contract/plan.js'
+import type { Endpoint } from '../../../contract/topologies.js'
+import { HoldfastGroup, LIBRARIES } from '../../../faults/support/clients.js'
+import { startCluster } from '../../../support/cluster.js'
+import { eventually } from '../../../support/eventually.js'
+import { startProxy } from '../../../support/proxy.js'
+import { startReplicas } from '../../../support/replicas.js'
+import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
+import { startRedis, type RedisServer } from '../../../support/server.js'
+import { commandCount } from './fixture.js'
+
+const PATIENT = { waitTime: 40_000 }
+/** Long enough for a witness to write off a replica, if it could. */
+const PAST_THE_MARGINS = { waitTime: 7_000 }
+const REFUSED = { code: expect.stringMatching(/^HOLDFAST_(REPLICATION|UNAVAILABLE)$/) as unknown }
+
+async function open(
+  client: ClientName,
+  endpoint: Endpoint,
+  options: HoldfastOptions = {},
+): Promise<Holdfast> {
+  const group = new HoldfastGroup()
+  onTestFinished(() => group[Symbol.asyncDispose]())
+  return group.open(client, endpoint, options)
+}
+
+async function findingCodes(holdfast: Holdfast): Promise<readonly string[]> {
+  return (await holdfast.doctor()).findings.map(({ code }) => code)
+}
+
+async function untilListed(primary: RedisServer, replicas: number): Promise<void> {
+  const isListed = async () =>
+    String(await primary.send('INFO')).includes(`connected_slaves:${String(replicas)}`)
+  await eventually(isListed, `the primary lists ${String(replicas)} replicas`)
+}
+
+describe('with Sentinels', { timeout: 120_000 }, () => {
+  const endpointOf = ({ sentinels }: SentinelGroup): Endpoint => ({
+    kind: 'sentinel',
+    ports: sentinels.map(({ port }) => port),
+    name: PRIMARY_NAME,
+  })
+
+  test.for(LIBRARIES)(
+    'and %s, a missing replica is awaited until half of them write it off',
+    async (client) => {
+      await using group = await startSentinelGroup({ noFailover: true })
+      const [primary, replica] = group.data
+      assert(primary !== undefined && replica !== undefined)
+      const holdfast = await open(client, endpointOf(group))
+      const byMajority = await open(client, endpointOf(group), { replication: { acks: 'majority' } })
+      const lease = await holdfast.lock('held').acquire({ ...PATIENT, leaseTime: 600_000 })
+      const cutOff = group.sentinels.slice(1)
+      for (const sentinel of cutOff) sentinel.pause()
+      await replica.kill()
+      await untilListed(primary, 1)
+
+      await expect(holdfast.lock('free').acquire(PAST_THE_MARGINS)).rejects.toMatchObject(REFUSED)
+      await expect(lease.extend(900_000)).rejects.toMatchObject(REFUSED)
+      expect(await findingCodes(holdfast)).toContain('replication-unmet')
+      expect((await byMajority.lock('other').acquire(PATIENT)).held).toBe(true)
+
+      for (const sentinel of cutOff) sentinel.resume()
+      expect((await holdfast.lock('free').acquire(PATIENT)).held).toBe(true)
+    },
+  )
+
+  test('that refuse to name the replicas, the rule for one address applies', async () => {
+    await using group = await startSentinelGroup({ noFailover: true })
+    for (const sentinel of group.sentinels)
+      await sentinel.send('ACL', 'SETUSER', 'default', '-sentinel|replicas')
+    const [, first, second] = group.data
+    const holdfast = await open('ioredis 6', endpointOf(group))
+    first?.pause()
+    expect((await holdfast.lock('a').acquire(PATIENT)).held).toBe(true)
+    second?.pause()
+    await expect(holdfast.lock('b').tryAcquire()).rejects.toMatchObject(REFUSED)
+    for (const replica of [first, second]) replica?.resume()
+    expect(await findingCodes(holdfast)).toContain('no-witness')
+  })
+
+  test("that need a password, Holdfast logs in with the client's, and keeps no connection to them", async () => {
+    await using group = await startSentinelGroup({ noFailover: true })
+    for (const sentinel of group.sentinels) {
+      await sentinel.send('ACL', 'SETUSER', 'app', 'on', '>secret', '+@all', '&*')
+      await sentinel.send('ACL', 'SETUSER', 'default', '-sentinel|replicas')
+    }
+    const sentinels = group.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
+    const client = new Redis({
+      name: PRIMARY_NAME,
+      sentinels,
+      sentinelUsername: 'app',
+      sentinelPassword: 'secret',
+    })
+    onTestFinished(() => client.disconnect())
+    await using holdfast = createHoldfast(client)
+    await holdfast.lock('a').using(PATIENT, () => undefined)
+    expect(await findingCodes(holdfast)).not.toContain('no-witness')
+    const areClosed = async () => {
+      await holdfast.lock('a').using(PATIENT, () => undefined)
+      const lists = await Promise.all(group.sentinels.map((sentinel) => sentinel.send('CLIENT', 'LIST')))
+      return !lists.join().includes('user=app')
+    }
+    await eventually(areClosed, 'the connections to the Sentinels close')
+  })
+})
+
+describe('in a cluster', { timeout: 120_000 }, () => {
+  test.for([...LIBRARIES, 'valkey-glide 2'] as const)(
+    'with %s, a missing replica is awaited until another primary answers',
+    async (client) => {
+      await using cluster = await startCluster({ noFailover: true })
+      const slot = slotOf('a')
+      const [primary, [replica]] = [await cluster.primaryOf(slot), await cluster.replicasOf(slot)]
+      const holdfast = await open(client, { kind: 'cluster', port: cluster.portOf(primary) })
+      await holdfast.lock('{a}first').acquire({ ...PATIENT, leaseTime: 600_000 })
+      const cutOff = cluster.nodes.filter((node) => node !== primary && node !== replica)
+      for (const node of cutOff) node.pause()
+      await replica?.kill()
+      await untilListed(primary, 0)
+
+      await expect(holdfast.lock('{a}free').acquire(PAST_THE_MARGINS)).rejects.toMatchObject(REFUSED)
+
+      for (const node of cutOff) node.resume()
+      expect((await holdfast.lock('{a}free').acquire(PATIENT)).held).toBe(true)
+    },
+  )
+
+  test('a user without CLUSTER NODES gets locks, which wait for the replica', async () => {
+    await using cluster = await startCluster({ noFailover: true })
+    for (const node of cluster.nodes) await node.send('ACL', 'SETUSER', 'default', '-cluster|nodes')
+    const holdfast = await open('ioredis 6', { kind: 'cluster', port: cluster.port })
+    await holdfast.lock('a').using(PATIENT, () => undefined)
+    expect(await commandCount(await cluster.primaryOf(slotOf('a')), 'wait')).toBeGreaterThan(0)
+    expect(await findingCodes(holdfast)).toContain('no-witness')
+  })
+})
+
+describe('behind one address', { timeout: 120_000 }, () => {
+  test('an old primary grants and renews nothing once the address leads to its promoted replica', async () => {
+    await using servers = await startReplicas({ replicas: 1 })
+    const [replica] = servers.replicas
+    assert(replica !== undefined)
+    using address = await startProxy({ port: servers.primary.port })
+    // This client stays on the old primary, because Holdfast does not reconnect node-redis.
+    const holdfast = await open('node-redis 6', { kind: 'server', port: address.port })
+    const lease = await holdfast.lock('held').acquire({ ...PATIENT, leaseTime: 600_000 })
+    await replica.send('REPLICAOF', 'NO', 'ONE')
+    address.retarget(replica.port)
+    await untilListed(servers.primary, 0)
+
+    const moved = {
+      code: 'HOLDFAST_UNAVAILABLE',
+      message: expect.stringMatching(/leads to another server\. Reconnect/) as unknown,
+    }
+    await expect(holdfast.lock('free').acquire(PAST_THE_MARGINS)).rejects.toMatchObject(REFUSED)
+    await expect(holdfast.lock('other').tryAcquire()).rejects.toMatchObject(moved)
+    await expect(lease.extend(900_000)).rejects.toMatchObject(moved)
+  })
+
+  test('a primary whose replica has died goes on, even if it refuses new logins', async () => {
+    await using servers = await startReplicas({ replicas: 1 })
+    const holdfast = await open('ioredis 6', { kind: 'server', port: servers.primary.port })
+    await holdfast.lock('first').using(PATIENT, () => undefined)
+    await servers.primary.send('CONFIG', 'SET', 'requirepass', 'rotated')
+    await servers.replicas[0]?.kill()
+    expect((await holdfast.lock('free').acquire(PATIENT)).held).toBe(true)
+  })
+
+  test('a server without replicas gets no WAIT and no further connection', async () => {
+    await using server = await startRedis()
+    using proxy = await startProxy({ port: server.port })
+    await using holdfast = await connect(`redis://127.0.0.1:${String(proxy.port)}`)
+    await holdfast.lock('a').using({ leaseTime: 60_000 }, async (lease) => {
+      await lease.extend(90_000)
+      await holdfast.lock('a').using({ within: lease }, () => undefined)
+    })
+    expect([proxy.accepted, await commandCount(server, 'wait')]).toEqual([1, 0])
+  })
+})

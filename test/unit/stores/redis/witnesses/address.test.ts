@@ -1,0 +1,43 @@
+import { describe, expect, test } from 'vitest'
+import { judgeAddress, type AddressHistory } from '../../../../../src/stores/redis/witnesses/address.js'
+import { readingOf, RECORDINGS, type Scene } from './recordings.js'
+
+function judge(scene: Scene, history: Partial<AddressHistory> = {}) {
+  const reading = readingOf(scene)
+  return judgeAddress(reading.info, reading, { hasSeenReplica: undefined, unconfirmedMs: 0, ...history })
+}
+
+describe.each(RECORDINGS)('the rule for one address on $server', ({ address }) => {
+  const edited = (from: RegExp, to: string): Scene => ({
+    info: address.healthy.info.replace(from, to),
+    replies: [],
+  })
+
+  test('opens no connection for a lone server, or while a replica is prompt', () => {
+    expect(judge(address.lone)).toEqual({ replicas: 0, mustCheckAddress: false })
+    expect(judge(address.healthy)).toEqual({ replicas: 2, mustCheckAddress: false })
+  })
+
+  test('keeps counting silent replicas, and checks the address', () => {
+    expect(judge(address.silent)).toEqual({ replicas: 2, mustCheckAddress: true })
+  })
+
+  test('checks the address once the replicas are gone, unless the process has only ever seen none', () => {
+    const checks = [undefined, true, false].map(
+      (hasSeenReplica) => judge(address.dropped, { hasSeenReplica }).mustCheckAddress,
+    )
+    expect(checks).toEqual([true, true, false])
+  })
+
+  test('stops counting a replica that keeps confirming nothing', () => {
+    const loading = edited(/,offset=\d+/, ',offset=0')
+    expect([0, 5_000].map((unconfirmedMs) => judge(loading, { unconfirmedMs }).replicas)).toEqual([2, 1])
+  })
+
+  test("leaves out a tool that only reads the stream, but not a service's placeholder", () => {
+    const tool = edited(/port=\d+,state=online,offset=\d+/, 'port=0,state=online,offset=0')
+    const placeholder = { ...tool, info: tool.info.replace(/master_repl_offset.*/, '') }
+    expect([tool, placeholder].map((scene) => judge(scene, { unconfirmedMs: 0 }).replicas)).toEqual([1, 2])
+    expect(judge(placeholder, { unconfirmedMs: 5_000 }).replicas).toBe(2)
+  })
+})

@@ -1,0 +1,93 @@
+import fc from 'fast-check'
+import { describe, expect, test } from 'vitest'
+import {
+  judgeCluster,
+  parseClusterNodes,
+  ClusterWitness,
+  type ClusterNode,
+} from '../../../../../src/stores/redis/witnesses/cluster.js'
+import type { ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.js'
+import { readingOf, RECORDINGS, type Scene } from './recordings.js'
+
+const nodesOf = ({ replies: [reply = ''] }: Scene) => parseClusterNodes(reply)
+const judge = (scene: Scene) => judgeCluster(nodesOf(scene), { ...readingOf(scene), known: 1 }, 0)
+
+describe.each(RECORDINGS)('the witness in a cluster of $server', ({ cluster }) => {
+  test.for([
+    ['a healthy replica', 'healthy', 1],
+    ['a replica that fell silent with the other primaries', 'cut', 1],
+    ['the known replicas of a node that was demoted', 'demoted', 1],
+    ['no replica that the other primaries have outlived', 'dead', 0],
+  ] as const)('counts %s', ([, scene, promotable]) => {
+    expect(judge(cluster[scene])).toEqual({ known: 1, promotable })
+  })
+
+  test('counts a replica that has only just died, even in a new process, until the others have outlived it', async () => {
+    const replies = [cluster.justKilled, cluster.justKilled, cluster.dead].flatMap((scene) => scene.replies)
+    const adapter: Partial<ClientAdapter> = { query: () => Promise.resolve(replies.shift() ?? null) }
+    const witness = new ClusterWitness(adapter as ClientAdapter, 60_000)
+    const ask = () =>
+      witness.ask({ ...readingOf(cluster.justKilled), key: '', known: 0, hasJustLostReplica: false })
+    expect([await ask(), await ask(), await ask()]).toMatchObject(
+      [1, 1, 0].map((promotable) => ({ promotable })),
+    )
+  })
+
+  test('is absent with one shard', () => {
+    expect(judge(cluster.oneShard)).toBe('absent')
+  })
+
+  test('writes off a replica that answers but is not in sync only after a later answer of another primary', () => {
+    const nodes = nodesOf(cluster.healthy).map((node) => ({ ...node, pingAtMs: 0 }))
+    const nowMs = Math.max(...nodes.map(({ pongAtMs }) => pongAtMs))
+    const verdicts = [nowMs, nowMs - 60_000].map((lostAtMs) =>
+      judgeCluster(nodes, { inSync: 0, known: 1 }, lostAtMs),
+    )
+    expect(verdicts).toMatchObject([{ promotable: 1 }, { promotable: 0 }])
+  })
+
+  test('reads a damaged reply without inventing a node or a time', () => {
+    const [reply = ''] = cluster.healthy.replies
+    const damage = fc.tuple(fc.nat(reply.length), fc.nat(80), fc.string())
+    fc.assert(
+      fc.property(damage, ([at, length, text]) => {
+        const nodes = parseClusterNodes(reply.slice(0, at) + text + reply.slice(at + length))
+        expect(nodes.length).toBeLessThanOrEqual(6)
+        expect(nodes.flatMap(({ pingAtMs, pongAtMs }) => [pingAtMs, pongAtMs])).not.toContain(NaN)
+      }),
+      { seed: 1 },
+    )
+  })
+})
+
+test.for([
+  [2, 1],
+  [3, 1],
+  [4, 1],
+  [5, 2],
+  [6, 2],
+  [7, 3],
+] as const)('with %i shards, it takes %i other primaries to write off a replica', ([shards, needed]) => {
+  const node = {
+    id: 'me',
+    isMyself: false,
+    primaryId: undefined,
+    pingAtMs: 0,
+    pongAtMs: 0,
+    isConnected: true,
+    hasSlots: true,
+  }
+  const withAnswering = (count: number): readonly ClusterNode[] => [
+    { ...node, isMyself: true },
+    { ...node, id: 'replica', primaryId: 'me', pingAtMs: 1_000, hasSlots: false },
+    ...Array.from({ length: shards - 1 }, (_, index) => ({
+      ...node,
+      id: String(index),
+      pongAtMs: index < count ? 9_000 : 900,
+    })),
+  ]
+  const verdicts = [needed - 1, needed].map((count) =>
+    judgeCluster(withAnswering(count), { inSync: 0, known: 1 }, 0),
+  )
+  expect(verdicts).toMatchObject([{ promotable: 1 }, { promotable: 0 }])
+})

@@ -1,0 +1,57 @@
+import { afterEach, describe, expect, test, vi } from 'vitest'
+import { AdapterError, type ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.js'
+import { Successors } from '../../../../../src/stores/redis/witnesses/successors.js'
+import { systemClock } from '../../../../../src/util/clock.js'
+import { readingOf, RECORDINGS, type Scene } from './recordings.js'
+
+afterEach(() => void vi.restoreAllMocks())
+
+/** Replays a cluster's recorded replies. `acksAt` returns the required number at a time, in a scene. */
+function replay() {
+  const state = { reply: '' as string | undefined, questions: 0 }
+  const query = (): Promise<string> => {
+    state.questions += 1
+    const refusal = new AdapterError('NOPERM', { kind: 'refused', outcome: 'not-applied' })
+    return state.reply === undefined ? Promise.reject(refusal) : Promise.resolve(state.reply)
+  }
+  const adapter: Partial<ClientAdapter> = { cluster: true, query }
+  const successors = new Successors(adapter as ClientAdapter, 60_000, false)
+  const now = vi.spyOn(systemClock, 'now')
+  const acksAt = (atMs: number, scene: Scene): Promise<number> => {
+    now.mockReturnValue(atMs)
+    state.reply = scene.replies[0]
+    return successors.requiredAcks('key', readingOf(scene).info)
+  }
+  return { state, acksAt }
+}
+
+describe.each(RECORDINGS)('the successors of a primary of $server', ({ cluster }) => {
+  test('are asked for at first and after an idle spell, but not while every replica is prompt', async () => {
+    const { state, acksAt } = replay()
+    const questions: number[] = []
+    for (const atMs of [0, 20_000, 40_000, 80_000]) {
+      expect(await acksAt(atMs, cluster.healthy)).toBe(1)
+      questions.push(state.questions)
+    }
+    expect(questions).toEqual([1, 1, 1, 2])
+  })
+
+  test('include a replica that has just come online, until it proves to be loading a snapshot', async () => {
+    const { acksAt } = replay()
+    const info = cluster.healthy.info.replace(/,offset=\d+/, ',offset=0')
+    const joining = {
+      info,
+      replies: cluster.healthy.replies.map((reply) => reply.replace(/ \d{13}( \d{13})/g, ' 0$1')),
+    }
+    expect([await acksAt(0, joining), await acksAt(3_000, joining), await acksAt(5_000, joining)]).toEqual([
+      1, 1, 0,
+    ])
+  })
+
+  test("follow the primary's list for a minute after the witness has refused", async () => {
+    const { state, acksAt } = replay()
+    expect(await acksAt(0, { ...cluster.healthy, replies: [] })).toBe(1)
+    expect([await acksAt(59_000, cluster.justKilled), state.questions]).toEqual([0, 1])
+    expect([await acksAt(61_000, cluster.justKilled), state.questions]).toEqual([1, 2])
+  })
+})
