@@ -30,7 +30,7 @@ export interface Mutant {
   readonly topology?: TopologyName
   /** The watchdog's TTL. Defaults to that of the topology. */
   readonly watchdogMs?: number
-  /** Without an edit, the library is intact, but the workers of `--acks renewals` leave out that option. */
+  /** Without an edit, the library is intact, but the workers set `renewals: false`. */
   readonly edit?: Edit
   /** The fault that triggers the bug, if it needs one. It is injected repeatedly. */
   readonly fault?: Fault
@@ -47,14 +47,13 @@ const SHORT_HOLDS = { longHoldRate: 0, singleAttemptRate: 0, fixedLeaseRate: 0.4
 const LONG_HOLDS = { longHoldRate: 0.5, singleAttemptRate: 0, fixedLeaseRate: 0.4, pauseMs: 60 }
 const RENEWED_HOLDS = { longHoldRate: 1, singleAttemptRate: 0, fixedLeaseRate: 0, pauseMs: 60 }
 
-function withoutRenewals(topology: TopologyName, fault: Fault): Mutant {
+/** What the mutants share that let an isolated primary prolong or grant leases. */
+function underIsolation(topology: 'sentinel' | 'cluster'): Omit<Mutant, 'name' | 'description'> {
   return {
-    name: `${topology}-without-renewals`,
-    description: 'grants wait for all replicas, but renewals for none',
     topology,
     // The new primary must grant within the lease that the old one renewed last, even on a busy machine.
     watchdogMs: 4_000,
-    fault,
+    fault: topology === 'sentinel' ? isolateSentinelPrimary : isolateClusterPrimary,
     profile: RENEWED_HOLDS,
     detectedBy: ['overlap', 'server'],
   }
@@ -222,8 +221,31 @@ export const MUTANTS: readonly Mutant[] = [
     profile: RENEWED_HOLDS,
     detectedBy: ['takeover'],
   },
-  withoutRenewals('sentinel', isolateSentinelPrimary),
-  withoutRenewals('cluster', isolateClusterPrimary),
+  ...(['sentinel', 'cluster'] as const).map((topology) => ({
+    name: `${topology}-without-renewals`,
+    description: 'grants wait for all replicas, but renewals for none',
+    ...underIsolation(topology),
+  })),
+  {
+    name: 'sentinel-silence-agrees',
+    description: 'Sentinels that do not answer write off the missing replicas',
+    edit: {
+      file: 'stores/redis/witnesses/sentinels.ts',
+      from: `if (views.length === 0) return 'silent'`,
+      to: `if (views.length === 0) return { known, promotable: prompt }`,
+    },
+    ...underIsolation('sentinel'),
+  },
+  {
+    name: 'cluster-trusts-the-list',
+    description: 'a replica is written off as soon as its primary stops listing it',
+    edit: {
+      file: 'stores/redis/witnesses/cluster.ts',
+      from: `contactAtMs >= lostReplicaAtMs + SILENCE_MARGIN_MS`,
+      to: `true`,
+    },
+    ...underIsolation('cluster'),
+  },
 ]
 
 /** A copy of `src` with the mutant's change. */

@@ -21,6 +21,9 @@ interface CauseDescription {
 /** The assumed maximum replication lag: an unacknowledged write from this long before a failover may be lost. */
 export const REPLICATION_LAG_MS = 100
 
+/** A witness writes off a replica no sooner than this after it has stopped following its primary. */
+export const WRITE_OFF_MS = 2_000
+
 /** The known causes of data loss, keyed by the name that histories and reports use. */
 export const CAUSES = {
   removed: {
@@ -31,19 +34,19 @@ export const CAUSES = {
   },
   alone: {
     description: 'writes to a primary that had lost its replicas',
-    why: 'unless `acks` is a number, only connected replicas count',
-    remedy: '`acks` as a number for grants, and `replication.renewals` for renewals',
+    why: 'behind one address, only connected replicas count',
+    remedy: '`acks` as a number',
     losesGrants: true,
   },
   split: {
     description: 'writes to an old primary that still runs after a failover, planned or not',
     why: 'it accepts writes until it learns of the failover',
-    remedy: '`acks` as the number of replicas for grants, and `replication.renewals` for renewals',
+    remedy: '`acks` as the number of replicas',
     losesGrants: true,
   },
   other: {
     description: 'grants confirmed only by a replica that was not promoted',
-    why: 'by default, any one replica suffices',
+    why: 'behind one address, a majority of the servers suffices',
     remedy: '`acks` as the number of replicas',
     losesGrants: true,
   },
@@ -55,13 +58,19 @@ export const CAUSES = {
   },
   renewals: {
     description: 'renewals and releases that the new primary missed',
-    why: 'by default, they wait for no replica',
-    remedy: '`replication.renewals`, with `acks` as the number of replicas',
+    why: 'behind one address, renewals wait only for a majority of the servers, and releases for no replica',
+    remedy: '`acks` as the number of replicas',
     losesGrants: false,
+  },
+  'written-off': {
+    description: 'writes that a replica missed after a witness had written it off',
+    why: 'it was promoted before it had caught up',
+    remedy: '`acks` as the number of replicas',
+    losesGrants: true,
   },
   unconfirmed: {
     description: 'releases and latch changes that the new primary missed',
-    why: 'they wait for no replica, even with `replication.renewals`',
+    why: 'they wait for no replica',
     remedy: 'no setting; a latch can open early, but no lock or permit gets two holders',
     losesGrants: false,
   },

@@ -66,7 +66,8 @@ function requiredAcks(history: History, hold: Hold): number {
   const requiredAckCount = Math.min(
     ...(recentCounts.length > 0 ? recentCounts : counts.slice(-1)).map(({ inStep }) => inStep),
   )
-  return acks === 'any' ? Math.min(1, requiredAckCount) : requiredAckCount
+  const needsMajority = acks === 'default' && history.config.hasWitness !== true
+  return needsMajority ? Math.ceil(requiredAckCount / 2) : requiredAckCount
 }
 
 function replicaCountsBeforeGrant({ replicaCounts }: History, { process, grantedAt }: Hold): ReplicaCount[] {

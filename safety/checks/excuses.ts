@@ -29,7 +29,7 @@ const excusesByHold = new WeakMap<Hold, readonly Excuse[]>()
 
 /** Returns all time spans in which this hold may be missing on the server because of an injected fault. */
 export function excusesOf(history: History, hold: Hold): readonly Excuse[] {
-  const rollbacks = history.config.confirmsRenewals === true ? [] : history.rollbacksOf(hold.lock)
+  const rollbacks = history.rollbacksOf(hold.lock).filter(({ why }) => why !== 'unconfirmed')
   const excuses = excusesByHold.get(hold) ?? [
     ...removalsOf(history, hold).flatMap((removal) => excusesAfterRemoval(history, hold, removal)),
     ...rollbacks.flatMap((rollback) => excusesAfterRollback(history, hold, rollback)),
@@ -195,7 +195,7 @@ function causeOfLostGrant(history: History, grant: Grant, rollback: Rollback): C
   const confirmation = confirmationOf(history, hold)
   // 'short' means that the lock was granted with fewer replica acknowledgements than configured. That is a
   // library bug, so the failover does not excuse it.
-  if (confirmation === 'short') return undefined
+  if (confirmation === 'short' || rollback.why === 'unconfirmed') return undefined
   const mayBeMissing = confirmation === 'alone' || confirmation < (history.config.replicas ?? 0)
   if (mayBeMissing && CAUSES[rollback.why].losesGrants && grant.to >= rollback.from) return rollback.why
   // 'alone' means that the primary had reported no replicas, so the worker did not wait for replication. A

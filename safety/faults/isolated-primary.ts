@@ -20,9 +20,9 @@ interface Failover {
 }
 
 /**
- * Lets a primary renew leases that its replicas miss, and then replaces it. If `acks` is the number of replicas, the new
- * primary grants nothing until the old one has rejoined. So the old one rejoins at once, and its workers stay cut off for
- * another lease: a renewal on the new primary would tell them of their loss.
+ * Lets a primary accept writes that its replicas miss, and then replaces it. The new primary grants nothing until the old
+ * one has rejoined or is written off. So the old one rejoins at once, and its workers stay cut off for another lease: a
+ * renewal on the new primary would tell them of their loss.
  */
 export async function isolateAndReplace(
   { topology, workers, random, watchdogMs, record }: FaultContext,

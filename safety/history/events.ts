@@ -298,8 +298,11 @@ export type JournalLine = Entry extends infer E ? (E extends Entry ? Omit<E, 'pr
 export interface RunConfig {
   /** How many replicas must acknowledge a grant. Undefined if the topology has no Redis replicas. */
   readonly acks?: Acks | undefined
-  /** Whether all replicas confirm each grant and renewal, so that a failover loses none. @defaultValue false */
-  readonly confirmsRenewals?: boolean | undefined
+  /**
+   * Whether Sentinels or a cluster decide failovers, so that one loses no grant or renewal unless they had written off
+   * the promoted replica. @defaultValue false
+   */
+  readonly hasWitness?: boolean | undefined
   /** How many replicas each healthy primary has. */
   readonly replicas?: number | undefined
   /**

@@ -1,6 +1,6 @@
 /** Indexes the events of a run into calls, holds, faults and server snapshots for the checks. */
 import { slotOf } from '../../src/stores/redis/clients/slot.js'
-import { CAUSES, REMOVAL_FAULT_NAMES, type RollbackCause } from '../checks/causes.js'
+import { CAUSES, WRITE_OFF_MS, REMOVAL_FAULT_NAMES, type RollbackCause } from '../checks/causes.js'
 import type {
   Entry,
   SharedObjectEvent,
@@ -519,8 +519,15 @@ export class History {
     slots,
     takeoverAt,
   }: Extract<Entry, { readonly is: 'rolled-back' }>): void {
-    const cause = this.config.confirmsRenewals === true ? 'unconfirmed' : why
-    const rollback = { from, to, why: cause, slots, takeoverAt: takeoverAt ?? (why === 'split' ? from : to) }
+    const rollback = { from, to, why, slots, takeoverAt: takeoverAt ?? (why === 'split' ? from : to) }
+    if (this.config.hasWitness === true) {
+      this.rollbacks.push({ ...rollback, why: 'unconfirmed' })
+      // Only the writes between the write-off and the promotion can lack the new primary's confirmation.
+      const writtenOff = { from: from + WRITE_OFF_MS, to: rollback.takeoverAt }
+      if (writtenOff.from < writtenOff.to)
+        this.rollbacks.push({ ...rollback, ...writtenOff, why: 'written-off' })
+      return
+    }
     const onlyUndoesReleases = 'onlyUndoesReleases' in CAUSES[rollback.why]
     ;(onlyUndoesReleases ? this.undoneReleases : this.rollbacks).push(rollback)
   }

@@ -21,6 +21,8 @@ const OWNER_PATTERN = /^(?:[0-9a-f-]{36}:\d+|[0-9a-f]{32})$/
  * Without a limit, the list would grow forever on a connection that never sends WAIT.
  */
 const MAX_PENDING_OWNERS = 256
+const ONLINE_REPLICA = /^slave\d+:.*\bstate=online\b/gm
+const PROMPT_REPLICA = /^slave\d+:.*\bstate=online,offset=[1-9]\d*,lag=[0-2]\b/gm
 
 export class ReplicationObserver {
   readonly #proxyId: ProxyId
@@ -32,8 +34,11 @@ export class ReplicationObserver {
    * NOSCRIPT, a second WAIT follows, and the replicas that it counts have their grants too.
    */
   readonly #ownersOfShortWait = new Map<number, readonly string[]>()
+  readonly #hasWitness: boolean
 
-  constructor(proxy: ProxyId, record: (event: CoordinatorEvent) => void) {
+  /** A witness may write off a replica that the primary still lists, but never a prompt one. */
+  constructor(proxy: ProxyId, record: (event: CoordinatorEvent) => void, hasWitness = false) {
+    this.#hasWitness = hasWitness
     this.#proxyId = proxy
     this.#record = record
   }
@@ -72,7 +77,7 @@ export class ReplicationObserver {
    */
   #recordReplicaCount(info: string): void {
     if (!info.includes('role:master')) return
-    const syncedReplicaCount = info.match(/^slave\d+:.*\bstate=online\b/gm)?.length ?? 0
+    const syncedReplicaCount = info.match(this.#hasWitness ? PROMPT_REPLICA : ONLINE_REPLICA)?.length ?? 0
     this.#record({ is: 'replicas', ...this.#proxyId, inStep: syncedReplicaCount })
   }
 }

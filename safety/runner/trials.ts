@@ -19,7 +19,7 @@ import type { DeploymentResult } from '../report/report-page.js'
 import { printChecks, printCauses, printTotals } from '../report/console.js'
 import type { Fault } from '../faults/fault.js'
 import { speaksRedis, type TopologyName } from '../topologies/topology.js'
-import { planOf, TOPOLOGY_PLANS } from '../topologies/plans.js'
+import { TOPOLOGY_PLANS } from '../topologies/plans.js'
 import { isShared, LOCK_KINDS, lockSpecsFor } from '../workloads/lock-specs.js'
 import { Coordinator, type CoordinatorOptions } from './coordinator.js'
 
@@ -109,8 +109,7 @@ function coordinatorOptionsOf({ topology, acks }: Deployment, options: RunOption
     clients: clientsOf(topology, options),
     profile: { ...DEFAULT_PROFILE, pauseMs: tuning.pauseMs },
     source: LIBRARY_ENTRY_URL,
-    // The short form leaves the starvation of writers to the topology's other deployment.
-    startsCalm: specs.some(isShared) && (acks !== 'renewals' || options.seconds !== undefined),
+    startsCalm: specs.some(isShared),
   }
 }
 
@@ -157,7 +156,7 @@ function faultsOf(deployment: Deployment, { short, faults: filters }: RunOptions
     own,
     shared,
     short: shortFaults = topology === 'single' ? undefined : faultsWithoutRecovery(Object.values(own)),
-  } = planOf(deployment)
+  } = TOPOLOGY_PLANS[topology]
   const candidateFaults = (short ? shortFaults : undefined) ?? Object.values({ ...own, ...shared })
   const matchingFaults = candidateFaults.filter(
     ({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)),
@@ -262,7 +261,10 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Co
   const source = mutatedSource?.source ?? LIBRARY_ENTRY_URL
   await ensureBundle(source)
   const omitsRenewals = edit === undefined
-  const [deployment = { topology }] = deploymentsOf([topology], [omitsRenewals ? 'renewals' : 'all'])
+  const [deployment = { topology }] = deploymentsOf(
+    [topology],
+    [TOPOLOGY_PLANS[topology].hasWitness === true ? 'default' : 'all'],
+  )
   const objects = kind === undefined ? LOCK_KINDS : [kind]
   await using coordinator = await Coordinator.open({
     ...coordinatorOptionsOf(deployment, { ...options, objects, tokens: undefined }),

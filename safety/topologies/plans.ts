@@ -1,4 +1,5 @@
 /** The test plan for each topology: how to start it, and which faults, clients and locks to use. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { NETWORK_FAULTS, COMMAND_FAULTS, REDIS_NETWORK_FAULTS, WORKER_FAULTS } from '../faults/common.js'
 import { CLUSTER_FAULTS, isolateClusterPrimary } from '../faults/cluster.js'
 import { DATABASE_FAULTS, NOTIFICATION_FAULTS } from '../faults/databases.js'
@@ -17,7 +18,6 @@ import {
   type ClientName,
   type Replication,
 } from '../worker/protocol.js'
-import type { Deployment } from '../runner/deployments.js'
 import type { Fault } from '../faults/fault.js'
 import { REPLICA_COUNT, type DatabaseName, type TopologyName, type RecordEvent } from './topology.js'
 import { ClusterTopology } from './cluster.js'
@@ -125,8 +125,8 @@ export interface TopologyPlan {
    * default set.
    */
   readonly short?: readonly Fault[]
-  /** If the topology also runs with `replication.renewals`: its additional fault there, and the others of a quick run. */
-  readonly renewals?: { readonly isolatePrimary: Fault; readonly short: readonly Fault[] }
+  /** Whether Sentinels or a cluster decide failovers, which then excuse almost nothing. @defaultValue false */
+  readonly hasWitness?: boolean
   /** The clients, which are assigned to workers in rotation. */
   readonly clients: readonly ClientName[]
   readonly tuning: Tuning
@@ -171,6 +171,38 @@ const SHORT_RUN_ZOOKEEPER_FAULTS: readonly Fault[] = [
   ...[ZOOKEEPER_FAULTS.killLeader, ZOOKEEPER_FAULTS.cutOffFollower, ZOOKEEPER_FAULTS.lostWriteReplies],
 ]
 
+/** A lease must outlast a failover. Otherwise it would end before a lost renewal could matter. */
+const WITNESSED_WATCHDOG_MS = 2_000
+/** Workers learn of a returned replica within this time. A failover before that is a documented limit. */
+const RECOUNT_MS = 1_500
+
+/** Returns the faults and tuning of a topology with a witness. The short form leaves out the full sync. */
+function witnessedPlan(
+  faults: TopologyPlan['own'],
+): Pick<TopologyPlan, 'own' | 'short' | 'tuning' | 'hasWitness'> {
+  return {
+    hasWitness: true,
+    own: Object.fromEntries(Object.entries(faults).map(([key, fault]) => [key, includingRecovery(fault)])),
+    short: Object.values(faults)
+      .filter((fault) => fault.settle === undefined)
+      .map(includingRecovery),
+    tuning: { ...REDIS_TUNING, watchdogMs: WITNESSED_WATCHDOG_MS },
+  }
+}
+
+/** Grants pause until a missing replica is written off or has recovered, so the fault lasts until then. */
+function includingRecovery(fault: Fault): Fault {
+  return {
+    name: fault.name,
+    on: fault.on,
+    inject: async (context, victim) => {
+      await fault.inject(context, victim)
+      await fault.settle?.(context)
+    },
+    settle: () => sleep(RECOUNT_MS),
+  }
+}
+
 export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
   single: {
     description: 'one server',
@@ -197,25 +229,18 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
       'three Sentinels, a primary and two replicas with `min-replicas-to-write 1` and `min-replicas-max-lag 2`',
     open: (replication, record) => SentinelTopology.open(replication, record),
     replicas: REPLICA_COUNT,
-    own: SENTINEL_FAULTS,
-    renewals: { isolatePrimary: isolateSentinelPrimary, short: [SENTINEL_FAULTS.killPrimary] },
+    ...witnessedPlan({ ...SENTINEL_FAULTS, isolatePrimary: isolateSentinelPrimary }),
     shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...SENTINEL_COMMAND_FAULTS },
     clients: CLIENTS_WITH_ADDRESS_MAP,
-    tuning: REDIS_TUNING,
     excludedKinds: ['red'],
   },
   cluster: {
     description: 'a cluster of three primaries with a replica each',
     open: (replication) => ClusterTopology.open(replication),
     replicas: 1,
-    own: CLUSTER_FAULTS,
-    renewals: {
-      isolatePrimary: isolateClusterPrimary,
-      short: [CLUSTER_FAULTS.cutReplica, CLUSTER_FAULTS.halfMigrateSlots],
-    },
+    ...witnessedPlan({ ...CLUSTER_FAULTS, isolatePrimary: isolateClusterPrimary }),
     shared: { ...WORKER_FAULTS, ...REDIS_NETWORK_FAULTS, ...DATA_LOSS_FAULTS, ...COMMAND_FAULTS },
     clients: CLIENTS_WITH_ADDRESS_MAP,
-    tuning: REDIS_TUNING,
     excludedKinds: ['red'],
   },
   masters: {
@@ -265,33 +290,4 @@ export const TOPOLOGY_PLANS: Readonly<Record<TopologyName, TopologyPlan>> = {
     excludedKinds: ['mutex', 'spin', 'red'],
     hasUnleasedPermits: false,
   },
-}
-
-/** A lease must outlast a failover. Otherwise it would end before a lost renewal could matter. */
-const RENEWALS_WATCHDOG_MS = 2_000
-
-/** Returns the topology's plan, with its changes for `replication.renewals`. */
-export function planOf({ topology, acks }: Deployment): TopologyPlan {
-  const plan = TOPOLOGY_PLANS[topology]
-  if (acks !== 'renewals' || plan.renewals === undefined) return plan
-  const { isolatePrimary, short } = plan.renewals
-  const own = Object.entries(plan.own).map(([key, fault]) => [key, includingRecovery(fault)] as const)
-  return {
-    ...plan,
-    own: { ...Object.fromEntries(own), isolatePrimary },
-    short: [isolatePrimary, ...short],
-    tuning: { ...plan.tuning, watchdogMs: RENEWALS_WATCHDOG_MS },
-  }
-}
-
-/** If every replica must confirm, nothing is granted until all have recovered. The fault lasts until then. */
-function includingRecovery(fault: Fault): Fault {
-  return {
-    name: fault.name,
-    on: fault.on,
-    inject: async (context, victim) => {
-      await fault.inject(context, victim)
-      await fault.settle?.(context)
-    },
-  }
 }

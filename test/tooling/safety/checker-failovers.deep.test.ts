@@ -248,7 +248,7 @@ test('the safety checker lets an owner stay on the server for one TTL after a fa
 })
 
 test('parseArguments() selects topologies, `acks` values and faults, and rejects unknown topologies and `acks` values', () => {
-  expect(parseArguments([])).toMatchObject({ topologies: TOPOLOGIES, acks: ['all', 'any', 'renewals'] })
+  expect(parseArguments([])).toMatchObject({ topologies: TOPOLOGIES, acks: ['all', 'default'] })
   const others = ['postgres', 'mariadb', 'mysql', 'postgres-standby', 'sqlite', 'zookeeper']
   expect(TOPOLOGIES).toEqual(['single', 'replicas', 'sentinel', 'cluster', 'masters', ...others])
   expect(parseArguments(['--short'])).toMatchObject({ topologies: ['single', 'replicas'] })
@@ -278,5 +278,5 @@ test('the safety report lists each cause of overlapping holds with its remedy', 
     { command: 'npm run test:safety', version: '1.2.3', date: '2026-01-31', knownLimits: '' },
   )
   expect(page).toContain('(single: 1 overlap, 100 ms; replicas: 1 overlap, 100 ms)')
-  expect(page).toContain('`replication.renewals`')
+  expect(page).toContain('Remedy: `acks` as a number')
 })

@@ -12,9 +12,9 @@ const replicated = (acks: Acks, inStep = 2): Scenario =>
 
 describe('the replica acknowledgement check', () => {
   test.each([
-    ['any', [1, 1], []],
-    ['any', [0, 1], ['confirmed']],
-    ['any', [null, 1], ['confirmed']],
+    ['default', [1, 1], []],
+    ['default', [0, 1], ['confirmed']],
+    ['default', [null, 1], ['confirmed']],
     ['all', [2, 2], []],
     ['all', [1, 2], ['confirmed']],
     ['all', [1, 1], ['confirmed']],
@@ -31,15 +31,15 @@ describe('the replica acknowledgement check', () => {
   test('requires a WAIT command for each grant if a replica is in sync or `acks` is a number', () => {
     const alone = (acks: Acks, inStep: number): Scenario =>
       replicated(acks, inStep).grant(10, '1.1#1', A).release(20, '1.1#1')
-    expect(alone('any', 0).failedChecks).toEqual([])
-    expect(alone('any', 1).failedChecks).toEqual(['confirmed'])
+    expect(alone('default', 0).failedChecks).toEqual([])
+    expect(alone('default', 1).failedChecks).toEqual(['confirmed'])
     expect(alone('all', 0).failedChecks).toEqual([])
     expect(alone(2, 0).failedChecks).toEqual(['confirmed'])
   })
 
   test('accepts an unacknowledged grant if the worker has since learned that there are no replicas', () => {
     const again = (inStep: number): Scenario =>
-      replicated('any')
+      replicated('default')
         .replicaCount(5, inStep)
         .waited(9, A, [0, 1])
         .grant(10, '1.1#1', A)
@@ -49,7 +49,7 @@ describe('the replica acknowledgement check', () => {
   })
 
   test('accepts a grant with no recorded WAIT command when cluster redirects can bypass the recording proxy', () => {
-    const config = { acks: 'any', replicas: 1, redirects: true } as const
+    const config = { acks: 'default', replicas: 1, redirects: true } as const
     const scenario = new Scenario(undefined, config)
       .replicaCount(1, 1)
       .grant(10, '1.1#1', A)
@@ -81,17 +81,17 @@ describe('when a lock has two holders after a failover, the safety checker', () 
       .release(500, '1.2#1')
 
   test('tolerates them if only a replica that was not promoted had acknowledged the first grant', () => {
-    const scenario = withFailover(replicated('any').waited(9, A, [1, 1]))
+    const scenario = withFailover(replicated('default').waited(9, A, [1, 1]))
     expect(scenario.failedChecks).toEqual([])
     expect(scenario.overlaps).toEqual([{ from: 300, to: 400, why: 'other' }])
   })
 
   test('tolerates them if the primary had no replica at the time of the first grant', () => {
-    expect(withFailover(replicated('any', 0)).failedChecks).toEqual([])
+    expect(withFailover(replicated('default', 0)).failedChecks).toEqual([])
   })
 
   test('tolerates the overlap if the first holder skipped WAIT because its cached replica count was zero', () => {
-    const scenario = replicated('any', 0)
+    const scenario = replicated('default', 0)
       .grant(110, '1.1#1', A)
       .coordinator(200, { is: 'rolled-back', from: 200, why: 'renewals' })
       .waited(299, B, [1, 1])
@@ -102,16 +102,19 @@ describe('when a lock has two holders after a failover, the safety checker', () 
   })
 
   test('reports them if all replicas had acknowledged the first grant', () => {
-    expect(withFailover(replicated('any').waited(9, A, [2, 1])).failedChecks).toEqual(['overlap', 'theft'])
+    expect(withFailover(replicated('default').waited(9, A, [2, 1])).failedChecks).toEqual([
+      'overlap',
+      'theft',
+    ])
   })
 
   test('reports them if the first holder got the lock although its WAIT command failed on a demoted primary', () => {
-    const scenario = withFailover(replicated('any').waited(9, A, [null, 1]))
+    const scenario = withFailover(replicated('default').waited(9, A, [null, 1]))
     expect(scenario.failedChecks).toEqual(['overlap', 'confirmed', 'theft'])
   })
 
   test('reports them if the first holder requested the lock after the old primary had failed', () => {
-    const scenario = replicated('any')
+    const scenario = replicated('default')
       .coordinator(5, { is: 'rolled-back', from: 2, why: 'other' })
       .waited(9, A, [1, 1])
       .grantWith(10, '1.1#1', { owner: A, until: 1_012 })
@@ -158,7 +161,7 @@ test('`ReplicationObserver` records the granted owners, WAIT replies and replica
 })
 
 test('deploymentsOf() returns one deployment per `acks` value for a topology with replicas, and a single deployment otherwise', () => {
-  const titles = deploymentsOf(['single', 'replicas'], ['all', 'any']).map((deployment) =>
+  const titles = deploymentsOf(['single', 'replicas'], ['all', 'default']).map((deployment) =>
     titleOf(deployment),
   )
   expect(titles).toEqual(['single', "replicas, `acks: 'all'`", 'replicas, by default'])

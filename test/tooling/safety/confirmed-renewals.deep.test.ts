@@ -1,17 +1,17 @@
-/** Tests what the checker excuses if all replicas confirm each renewal, on synthetic histories. */
+/** Tests what the checker excuses with Sentinels and in a cluster, on synthetic histories. */
 import { describe, expect, test } from 'vitest'
 import { checkCoverage } from '../../../safety/checks/checker.js'
 import { MUTANTS } from '../../../safety/mutants.js'
-import { deploymentsOf, replicationOf } from '../../../safety/runner/deployments.js'
+import { TOPOLOGY_PLANS } from '../../../safety/topologies/plans.js'
 import { TOPOLOGIES } from '../../../safety/topologies/topology.js'
 import { A, B, LOCK, Scenario } from './scenario.js'
 
-const newScenario = (confirmsRenewals: boolean): Scenario =>
-  new Scenario(undefined, { acks: 2, replicas: 2, confirmsRenewals })
+const newScenario = (hasWitness: boolean): Scenario =>
+  new Scenario(undefined, { acks: 2, replicas: 2, hasWitness })
 
 /** A's grant is confirmed, and would expire at 998. Its renewal at 160 is within the lost writes. */
-const lostRenewal = (confirmsRenewals: boolean, why: 'renewals' | 'alone' | 'split' | 'other'): Scenario =>
-  newScenario(confirmsRenewals)
+const lostRenewal = (hasWitness: boolean, why: 'renewals' | 'alone' | 'split' | 'other'): Scenario =>
+  newScenario(hasWitness)
     .waited(9, A, [2, 2])
     .grant(10, '1.1#1', A)
     .call(160, '1.1#1', { is: 'until', until: 1_148 })
@@ -30,15 +30,15 @@ describe.each(['renewals', 'alone', 'split', 'other'] as const)('a failover with
       'theft',
       (scenario: Scenario) => scenario.call(1_020, '1.1#1', { is: 'lost', reason: 'stolen' }),
     ],
-  ])('excuses %s only without confirmed renewals', (_what, check, continued) => {
+  ])('excuses %s only without a witness', (_what, check, continued) => {
     expect(continued(lostRenewal(false, why)).failedChecks).toEqual([])
     expect(continued(lostRenewal(true, why)).failedChecks).toEqual([check])
   })
 })
 
-describe('with confirmed renewals,', () => {
-  const afterFailover = (confirmsRenewals: boolean): Scenario =>
-    newScenario(confirmsRenewals).coordinator(20, { is: 'rolled-back', from: 9, why: 'split' })
+describe('with a witness,', () => {
+  const afterFailover = (hasWitness: boolean): Scenario =>
+    newScenario(hasWitness).coordinator(20, { is: 'rolled-back', from: 9, why: 'split' })
 
   test('a removed key still excuses a second holder', () => {
     const scenario = lostRenewal(true, 'split')
@@ -60,8 +60,8 @@ describe('with confirmed renewals,', () => {
       overMs: 5,
       left: 3,
     } as const
-    const causes = (confirmsRenewals: boolean) =>
-      afterFailover(confirmsRenewals)
+    const causes = (hasWitness: boolean) =>
+      afterFailover(hasWitness)
         .process(26, '1.1', use)
         .process(26, '2.1', use)
         .process(40, '1.1', round)
@@ -101,13 +101,38 @@ test('only a run with calm periods must have judged the wait of a writer', () =>
   expect(starvationFindings(false)).toEqual([])
 })
 
-test('Sentinels and the cluster run with confirmed renewals and all their replicas, and each has a mutant without', () => {
-  const deployments = deploymentsOf(TOPOLOGIES, ['renewals']).filter(({ acks }) => acks !== undefined)
-  expect(deployments.map((deployment) => [deployment.topology, replicationOf(deployment)])).toEqual([
-    ['sentinel', { acks: 2, renewals: true }],
-    ['cluster', { acks: 1, renewals: true }],
-  ])
-  expect(MUTANTS.filter(({ edit }) => edit === undefined)).toMatchObject(
-    deployments.map(({ topology }) => ({ topology })),
-  )
+describe('with a witness and no options,', () => {
+  /** The replicas miss everything from 100 on. A is granted the lock without them, and B by the new primary. */
+  const failedChecks = (grantedAt: number, takeoverAt: number) =>
+    new Scenario(undefined, { acks: 'default', replicas: 2, hasWitness: true })
+      .replicaCount(grantedAt - 5, 0)
+      .grant(grantedAt, '1.1#1', A)
+      .coordinator(grantedAt + 200, { is: 'rolled-back', from: 100, why: 'split', takeoverAt })
+      .coordinator(grantedAt + 290, { is: 'replicas', seat: 2, way: 0, inStep: 2 })
+      .waited(grantedAt + 299, B, [2, 2])
+      .grant(grantedAt + 300, '2.1#1', B).failedChecks
+
+  test('a lost grant is excused only between the write-off of a replica and its promotion', () => {
+    expect(failedChecks(2_500, 2_600)).toEqual([])
+    expect(failedChecks(1_900, 2_050)).toEqual(['overlap'])
+    expect(failedChecks(2_500, 100)).toEqual(['overlap'])
+  })
+
+  test('a grant must have waited for every prompt replica', () => {
+    const scenario = (hasWitness: boolean) =>
+      new Scenario(undefined, { acks: 'default', replicas: 2, hasWitness })
+        .replicaCount(5, 2)
+        .waited(9, A, [1, 1])
+        .grant(10, '1.1#1', A)
+    expect([scenario(true).failedChecks, scenario(false).failedChecks]).toEqual([['confirmed'], []])
+  })
+})
+
+test('Sentinels and the cluster each have a mutant without confirmed renewals, and one of their witness', () => {
+  const witnessed = TOPOLOGIES.filter((topology) => TOPOLOGY_PLANS[topology].hasWitness)
+  const editsOf = (topology: string) =>
+    MUTANTS.filter((mutant) => mutant.topology === topology).map(({ edit }) => edit?.file)
+  expect(witnessed).toEqual(['sentinel', 'cluster'])
+  for (const topology of witnessed)
+    expect(editsOf(topology)).toEqual([undefined, expect.stringContaining('witnesses/')])
 })

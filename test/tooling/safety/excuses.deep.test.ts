@@ -10,7 +10,7 @@ const C = 'client-c:1'
 describe('when a failover loses a renewal, the safety checker', () => {
   /** Both replicas confirm A's grant until 5100. A renews at 600, and the primary is replaced at 650. */
   const renewed = (why: RollbackCause = 'renewals', acks = 2): Scenario =>
-    new Scenario(undefined, { acks: acks === 2 ? 'all' : 'any', replicas: 2 })
+    new Scenario(undefined, { acks: acks === 2 ? 'all' : 'default', replicas: 2 })
       .replicaCount(1, 2)
       .waited(99, A, [acks, acks])
       .grantWith(100, '1.1#1', { owner: A, until: 5_100, ttlMs: 5_000 })

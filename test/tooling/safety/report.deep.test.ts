@@ -65,7 +65,7 @@ test('the safety report counts overlapping holds in its headline, and lists the 
 })
 
 test('the safety report names the deployments that did not finish', () => {
-  const unfinished = [{ topology: 'sentinel', acks: 'any', reason: 'crashed (no primary)' }] as const
+  const unfinished = [{ topology: 'sentinel', acks: 'default', reason: 'crashed (no primary)' }] as const
   const page = renderReport([result], { ...inputs, unfinished })
   expect(page).toContain('- sentinel, by default: crashed (no primary)')
   expect(page).not.toMatch(/every deployment/i)
