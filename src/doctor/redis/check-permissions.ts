@@ -29,9 +29,8 @@ function selectDeniedFinding(reason: string, finding: FindingFactory): Finding {
   return finding('error', 'acl-database', {
     what: `The client cannot select its database: ${reason}`,
     consequence:
-      'some clients silently stay in database 0: they can acquire locks there that other processes hold in the intended database.',
-    remedy:
-      'stop the programs that log in as this user, grant it +select, and start them again. A client that stays connected remains in database 0.',
+      'Holdfast refuses every call, because the client would otherwise take its locks in database 0.',
+    remedy: 'grant the user +select, or give all programs a database that the server has.',
   })
 }
 

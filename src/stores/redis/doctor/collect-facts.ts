@@ -77,14 +77,14 @@ export async function collectFacts(
 async function waitUntilReady(adapter: ClientAdapter, timeoutMs: number): Promise<string | undefined> {
   await awaitReadiness(adapter, timeoutMs)
   switch (adapter.readiness) {
+    // The probe of SELECT reports the wrong database.
+    case 'wrong-database':
     case 'ready':
       return undefined
     case 'closed':
       return 'the client is closed, or its connect() was never called'
     case 'subscriber':
       return 'the client is in subscriber mode and cannot run commands'
-    case 'wrong-database':
-      return adapter.selectionError?.message
     case 'waiting':
       return `the client did not connect within ${String(timeoutMs)} ms${lastErrorSuffix(adapter)}`
   }

@@ -7,7 +7,7 @@ import { eventually } from '../../../support/eventually.js'
 import { startProxy } from '../../../support/proxy.js'
 import { startReplicas } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
-import { instanceOver, openInstance } from '../doctor/fixture.js'
+import { codesIn, instanceOver, openInstance } from '../doctor/fixture.js'
 import { commandCount } from '../replication/fixture.js'
 import { IOREDIS_5, IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2, open } from './variants.js'
 
@@ -27,8 +27,8 @@ test.each(
     await expect(one.holdfast.locks().next()).rejects.toThrow(REFUSAL)
     await expect(lock.acquire()).rejects.toThrow(REFUSAL)
     await expect(lock.isLocked()).rejects.toThrow(REFUSAL)
-    expect((await one.holdfast.doctor()).text()).toMatch(/could not\s+select\s+database\s+3/)
     expect(await commandCount(server, 'evalsha')).toBe(0)
+    expect(codesIn(await one.holdfast.doctor())).toContain('acl-database')
 
     await server.send('ACL', 'SETUSER', 'default', '+select')
     await eventually(() => lock.tryAcquire().then(Boolean, () => false), 'the lock is granted')

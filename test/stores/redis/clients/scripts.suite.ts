@@ -145,7 +145,9 @@ export function describeScripts(variant: Variant): void {
     })
 
     it('uses the database of the client', async () => {
-      await run(await adapterWith({ database: 3 }), INCR, ['there'])
+      const elsewhere = await adapterWith({ database: 3 })
+      await new Promise<void>((resolve) => elsewhere.onceReady(resolve))
+      await run(elsewhere, INCR, ['there'])
       expect(
         await run(adapter, script("redis.call('select', 3) return redis.call('get', KEYS[1])"), ['there']),
       ).toBe('1')
