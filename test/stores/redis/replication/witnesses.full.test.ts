@@ -132,6 +132,17 @@ describe('in a cluster', { timeout: 120_000 }, () => {
     },
   )
 
+  test.for([...LIBRARIES, 'valkey-glide 2'] as const)(
+    'with %s, a first grant finds the successor of a demoted primary',
+    async (client) => {
+      await using cluster = await startCluster({ noFailover: true })
+      const holdfast = await open(client, { kind: 'cluster', port: cluster.port })
+      await holdfast.lock('a').isLocked()
+      await cluster.failover(slotOf('a'))
+      expect((await holdfast.lock('a').acquire({ waitTime: 15_000 })).held).toBe(true)
+    },
+  )
+
   test('a user without CLUSTER NODES gets locks, which wait for the replica', async () => {
     await using cluster = await startCluster({ noFailover: true })
     for (const node of cluster.nodes) await node.send('ACL', 'SETUSER', 'default', '-cluster|nodes')
