@@ -37,6 +37,20 @@ export class SentinelLink {
     this.#endpoint = endpoint
   }
 
+  get address(): string {
+    return `${this.#endpoint.host}:${String(this.#endpoint.port)}`
+  }
+
+  /** Whether the connection is open or opening. */
+  get isInUse(): boolean {
+    return this.#connection !== undefined
+  }
+
+  /** Returns a link to another Sentinel, with the same login and TLS settings. */
+  withAddress(host: string, port: number): SentinelLink {
+    return new SentinelLink({ ...this.#endpoint, host, port })
+  }
+
   /** Rejects with `ReplyError` if the Sentinel refuses, and with another error if it does not answer. */
   async view(timeoutMs: number): Promise<SentinelView> {
     const connection = (this.#connection ??= this.#open())

@@ -15,7 +15,7 @@ const MAX_CONTACT_AGE_MS = 4_000
 export interface SentinelQuestion extends Pick<Question, 'prompt' | 'known'> {
   /** The `run_id` of the server that the client takes for the primary. */
   readonly runId: string
-  /** How many Sentinels were asked, including those that have not answered. */
+  /** How many Sentinels the client was configured with. */
   readonly sentinelCount: number
 }
 
@@ -41,6 +41,16 @@ export function isReplaced(
   // A Sentinel that has not yet reached its primary knows no `runid`.
   const dissenting = views.filter(({ primary }) => ![runId, ''].includes(primary.get('runid') ?? ''))
   return dissenting.length >= halfOf(sentinelCount)
+}
+
+/** Whether two views come from one Sentinel, which can have two addresses. Each lists every Sentinel but itself. */
+export function haveSameAuthor(left: SentinelView, right: SentinelView): boolean {
+  const peerIdsOf = ({ peers }: SentinelView): string =>
+    peers
+      .map((peer) => peer.get('runid') ?? '')
+      .sort()
+      .join()
+  return left.peers.length > 0 && peerIdsOf(left) === peerIdsOf(right)
 }
 
 function halfOf(count: number): number {
@@ -87,9 +97,11 @@ function countServers(replicas: readonly InfoFields[]): number {
   return new Set(replicas.map((replica) => replica.get('runid') || replica.get('name'))).size
 }
 
-/** Asks all the Sentinels that the client was configured with. */
+/** Asks the Sentinels that the client was configured with, and their peers if too few of those answer. */
 export class SentinelWitness implements Witness {
   readonly #links: readonly SentinelLink[]
+  /** These stand in for configured Sentinels that have moved to other addresses. */
+  #peerLinks: readonly SentinelLink[] = []
   readonly #timeoutMs: number
   readonly #onReplaced: () => void
 
@@ -107,12 +119,26 @@ export class SentinelWitness implements Witness {
     const { views, refusals } = await this.#collectViews(question)
     if (question.sentinelCount - refusals < halfOf(question.sentinelCount)) return 'absent'
     if (views.length === 0) return 'silent'
+    if (views.length < halfOf(question.sentinelCount)) this.#linkToPeers(views)
     if (isReplaced(views, question)) this.#onReplaced()
     return judgeSentinels(views, question)
   }
 
   close(): void {
-    for (const link of this.#links) link.close()
+    for (const link of [...this.#links, ...this.#peerLinks]) link.close()
+  }
+
+  /** Keeps the links that work, because a Sentinel does not list itself. */
+  #linkToPeers(views: readonly SentinelView[]): void {
+    const links = new Map(
+      this.#peerLinks.filter(({ isInUse }) => isInUse).map((link) => [link.address, link]),
+    )
+    for (const peer of views.flatMap(({ peers }) => peers)) {
+      const link = this.#links[0]?.withAddress(peer.get('ip') ?? '', Number(peer.get('port')))
+      const isHeard = Number(peer.get('last-hello-message')) <= MAX_CONTACT_AGE_MS
+      if (link !== undefined && isHeard && !links.has(link.address)) links.set(link.address, link)
+    }
+    this.#peerLinks = [...links.values()]
   }
 
   /** Stops waiting as soon as the views suffice, so that one frozen Sentinel delays nothing. */
@@ -120,16 +146,15 @@ export class SentinelWitness implements Witness {
     const answers = { views: [] as SentinelView[], refusals: 0 }
     const enough = new Promise<unknown>((resolve) => {
       const onView = (view: SentinelView): void => {
-        answers.views.push(view)
+        if (!answers.views.some((other) => haveSameAuthor(view, other))) answers.views.push(view)
         const isSettled = judgeSentinels(answers.views, question).promotable <= question.prompt
         if (isSettled || isReplaced(answers.views, question)) resolve(undefined)
       }
       const onError = (error: unknown): void => {
         if (error instanceof ReplyError) answers.refusals += 1
       }
-      void Promise.all(this.#links.map((link) => link.view(this.#timeoutMs).then(onView, onError))).then(
-        resolve,
-      )
+      const links = [...this.#links, ...this.#peerLinks]
+      void Promise.all(links.map((link) => link.view(this.#timeoutMs).then(onView, onError))).then(resolve)
     })
     // The call that waits for this count needs the rest of its time.
     await waitAtMost(this.#timeoutMs / 2, enough, { clock: systemClock, keepAlive: false })

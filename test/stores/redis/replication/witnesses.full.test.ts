@@ -71,6 +71,19 @@ describe('with Sentinels', { timeout: 120_000 }, () => {
     },
   )
 
+  test('that have moved to other addresses, the peers of the last configured one write off a replica', async () => {
+    await using group = await startSentinelGroup({ noFailover: true })
+    using first = await startProxy({ port: group.sentinels[0]?.port ?? 0 })
+    using second = await startProxy({ port: group.sentinels[1]?.port ?? 0 })
+    const ports = [group.sentinels[2]?.port ?? 0, first.port, second.port]
+    const holdfast = await open('ioredis 6', { kind: 'sentinel', ports, name: PRIMARY_NAME })
+    await holdfast.lock('first').using(PATIENT, () => undefined)
+    for (const oldAddress of [first, second]) oldAddress.refuse()
+    for (const oldAddress of [first, second]) oldAddress.cutAll()
+    await group.data[1]?.kill()
+    expect((await holdfast.lock('free').acquire(PATIENT)).held).toBe(true)
+  })
+
   test('that refuse to name the replicas, the rule for one address applies', async () => {
     await using group = await startSentinelGroup({ noFailover: true })
     for (const sentinel of group.sentinels)

@@ -1,6 +1,5 @@
 import type { Host } from '../../../address/syntax.js'
 import type { SentinelEndpoint } from '../adapter.js'
-import type { RespTlsOptions } from '../shared/resp-connection.js'
 import type { ClusterOptions, NodeRedisSentinel } from './client.js'
 
 /** The options of a Sentinel client that Holdfast reads. */
@@ -10,7 +9,7 @@ interface SentinelOptions extends Pick<ClusterOptions, 'nodeAddressMap'> {
   readonly sentinelClientOptions?: {
     readonly username?: string
     readonly password?: string
-    readonly socket?: RespTlsOptions & { readonly tls?: boolean; readonly family?: number }
+    readonly socket?: { readonly tls?: boolean; readonly family?: number }
   }
 }
 
@@ -20,10 +19,12 @@ export function nodeRedisSentinels(client: NodeRedisSentinel): readonly Sentinel
   if (options === undefined) return undefined
   const { name: primaryName, nodeAddressMap: map, sentinelClientOptions } = options
   const { username, password, socket } = sentinelClientOptions ?? {}
+  // A host or port among the TLS options would replace those of each Sentinel.
+  const tlsEntries = Object.entries(socket ?? {}).filter(([name]) => name !== 'host' && name !== 'port')
+  const tls = socket?.tls === true ? Object.fromEntries(tlsEntries) : undefined
   return options.sentinelRootNodes.map((node) => {
     const address = `${node.host}:${String(node.port)}`
     const { host, port } = (typeof map === 'function' ? map(address) : map?.[address]) ?? node
-    const tls = socket?.tls === true ? { ...socket, host, port } : undefined
     return { host, port, family: socket?.family, tls, primaryName, username, password }
   })
 }

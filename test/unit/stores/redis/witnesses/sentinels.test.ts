@@ -5,7 +5,11 @@ import {
   parseSentinelView,
   type SentinelView,
 } from '../../../../../src/stores/redis/witnesses/sentinel-link.js'
-import { isReplaced, judgeSentinels } from '../../../../../src/stores/redis/witnesses/sentinels.js'
+import {
+  haveSameAuthor,
+  isReplaced,
+  judgeSentinels,
+} from '../../../../../src/stores/redis/witnesses/sentinels.js'
 import { readingOf, RECORDINGS, type Scene } from './recordings.js'
 
 const viewOf = ({ replies }: Scene) =>
@@ -92,6 +96,17 @@ describe.each(RECORDINGS)('the Sentinels of $server', ({ sentinels }) => {
     })
     expect(promotableBy(withSilentPeers(10_000, 20_000, 30_000, 40_000))).toBe(1)
     expect(promotableBy(withSilentPeers(10_000, 10_500, 11_000, 11_500))).toBe(2)
+  })
+
+  test('are told apart by their peers', () => {
+    const [first, second] = dead.peers
+    const withPeers = (...peers: readonly (InfoFields | undefined)[]) => ({
+      ...dead,
+      peers: peers.map((peer) => changed(peer, {})),
+    })
+    expect(haveSameAuthor(dead, withPeers(second, first))).toBe(true)
+    expect(haveSameAuthor(dead, withPeers(first, changed(second, { runid: 'third' })))).toBe(false)
+    expect(haveSameAuthor(withPeers(), withPeers())).toBe(false)
   })
 
   test('lower a remembered count only if they vouch for the primary', () => {
