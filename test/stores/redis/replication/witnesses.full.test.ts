@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict'
 import { connect, createHoldfast, type Holdfast, type HoldfastOptions } from 'holdfast'
 import { Redis } from 'ioredis'
+import { createSentinel } from 'redis'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import type { ClientName } from '../../../contract/plan.js'
 import type { Endpoint } from '../../../contract/topologies.js'
 import { HoldfastGroup, LIBRARIES } from '../../../faults/support/clients.js'
+import { makeCertificates } from '../../../support/access.js'
 import { startCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy } from '../../../support/proxy.js'
@@ -82,6 +84,52 @@ describe('with Sentinels', { timeout: 120_000 }, () => {
     for (const oldAddress of [first, second]) oldAddress.cutAll()
     await group.data[1]?.kill()
     expect((await holdfast.lock('free').acquire(PATIENT)).held).toBe(true)
+  })
+
+  test('that need TLS, Holdfast reaches them with the settings of either library', async () => {
+    const tls = await makeCertificates()
+    await using group = await startSentinelGroup({ noFailover: true, access: { tls } })
+    const nodes = group.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
+    const trust = { ca: tls.ca }
+    const ioredis = new Redis({
+      name: PRIMARY_NAME,
+      sentinels: nodes,
+      tls: trust,
+      sentinelTLS: trust,
+      enableTLSForSentinelMode: true,
+    })
+    onTestFinished(() => ioredis.disconnect())
+    const options = { socket: { tls: true, ...trust } } as const
+    const nodeRedis = createSentinel({
+      name: PRIMARY_NAME,
+      sentinelRootNodes: nodes,
+      sentinelClientOptions: options,
+      nodeClientOptions: options,
+    })
+    await nodeRedis.on('error', () => undefined).connect()
+    onTestFinished(() => nodeRedis.destroy())
+    for (const client of [ioredis, nodeRedis]) {
+      await using holdfast = createHoldfast(client)
+      // Behind one address, the doctor would note that a grant waits for only one of the replicas.
+      expect(await findingCodes(holdfast)).not.toContain('replication-any')
+    }
+  })
+
+  test('that have never answered Holdfast, the rule for one address applies', async () => {
+    await using group = await startSentinelGroup({ noFailover: true })
+    const holdfast = await open('node-redis 6', endpointOf(group))
+    for (const server of [...group.sentinels, ...group.data.slice(2)]) server.pause()
+    expect((await holdfast.lock('a').acquire(PATIENT)).held).toBe(true)
+    for (const server of [...group.sentinels, ...group.data.slice(2)]) server.resume()
+  })
+
+  test('that have answered before, their silence writes off no replica', async () => {
+    await using group = await startSentinelGroup({ noFailover: true })
+    const holdfast = await open('node-redis 6', endpointOf(group))
+    await holdfast.lock('a').using(PATIENT, () => undefined)
+    for (const server of [...group.sentinels, ...group.data.slice(2)]) server.pause()
+    await expect(holdfast.lock('b').acquire({ waitTime: 10_000 })).rejects.toMatchObject(REFUSED)
+    for (const server of [...group.sentinels, ...group.data.slice(2)]) server.resume()
   })
 
   test('that refuse to name the replicas, the rule for one address applies', async () => {
