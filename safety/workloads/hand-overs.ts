@@ -68,7 +68,10 @@ export async function handOverRound(
   const startedAt = now()
   const abortController = new AbortController()
   try {
-    const lease = await holderMode.acquirer.acquire({ waitTime: LEASE_MS, leaseTime: LEASE_MS })
+    const options = { waitTime: LEASE_MS, leaseTime: LEASE_MS }
+    // An instance's first grant from a restarted server pauses, which must not count as a missed notification.
+    await (await waiterMode.acquirer.acquire(options)).release()
+    const lease = await holderMode.acquirer.acquire(options)
     const waiterGrant = waitForGrant(
       waiterMode,
       participants.polls ? undefined : POLL_INTERVAL_MS,
