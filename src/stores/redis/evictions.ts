@@ -26,6 +26,10 @@ export type EvictionVerdict = 'safe' | 'evicting' | 'doubtful'
 interface Sample {
   readonly atMs: number
   readonly evicted: number
+  /** How many keys the policy could evict. */
+  readonly candidates: number
+  /** How many times the evictions so far have replaced all candidates. */
+  readonly turnovers: number
 }
 
 /** Judges from successive readings of one primary whether it evicts locks. */
@@ -38,15 +42,16 @@ export class EvictionMeter {
     const runId = info.get('run_id')
     if (runId === undefined) return 'safe'
     // The count begins at the server's start, which is all that a new process can compare with.
-    if (runId !== this.#runId)
-      this.#samples = [{ atMs: nowMs - Number(info.get('uptime_in_seconds')) * 1_000, evicted: 0 }]
+    const startedAtMs = nowMs - Number(info.get('uptime_in_seconds')) * 1_000
+    const start = { atMs: startedAtMs, evicted: 0, candidates: 0, turnovers: 0 }
+    if (runId !== this.#runId) this.#samples = [start]
     this.#runId = runId
-    const latest = { atMs: nowMs, evicted: Number(info.get('evicted_keys')) }
+    const latest = sampleAfter(this.#samples.at(-1) ?? start, info, nowMs)
     this.#samples.push(latest)
     while ((this.#samples[1] ?? latest).atMs <= nowMs - LONG_WINDOW_MS) this.#samples.shift()
     const [oldest = latest, ...later] = this.#samples
-    const reachesLocksSince = ({ atMs, evicted }: Sample, minSpanMs: number): boolean =>
-      reachesLocks(info, latest.evicted - evicted, Math.max(minSpanMs, nowMs - atMs))
+    const reachesLocksSince = (sample: Sample, minSpanMs: number): boolean =>
+      reachesLocks(info, [sample, latest], Math.max(minSpanMs, nowMs - sample.atMs))
     // The oldest sample may be so old that it hides what has happened since the next.
     if (![oldest, later[0] ?? latest].some((sample) => reachesLocksSince(sample, LONG_WINDOW_MS)))
       return 'safe'
@@ -56,17 +61,26 @@ export class EvictionMeter {
   }
 }
 
-/** Whether the server's policy takes keys as young as held locks if it evicts `count` keys in `spanMs`. */
-function reachesLocks(info: InfoFields, count: number, spanMs: number): boolean {
+function sampleAfter(previous: Sample, info: InfoFields, atMs: number): Sample {
+  const evicted = Number(info.get('evicted_keys'))
+  const databases = [...info].filter(([name]) => /^db\d+$/.test(name))
+  const field = info.get('maxmemory_policy')?.startsWith('volatile') ? /\bexpires=(\d+)/ : /\bkeys=(\d+)/
+  const candidates = databases.reduce((sum, [, text]) => sum + Number(field.exec(text)?.[1]), 0)
+  // The evicted keys were chosen among those of that time, which a cache may since have deleted.
+  const share = (evicted - previous.evicted) / Math.max(1, previous.candidates, candidates)
+  // A proxy may omit the databases, and CONFIG RESETSTAT lowers the count.
+  const isKnown = databases.length + previous.candidates > 0 && share > 0
+  return { atMs, evicted, candidates, turnovers: previous.turnovers + (isKnown ? share : 0) }
+}
+
+/** Whether the server's policy takes keys as young as held locks if it gets from one sample to the other in `spanMs`. */
+function reachesLocks(info: InfoFields, [from, to]: readonly [Sample, Sample], spanMs: number): boolean {
   const policy = info.get('maxmemory_policy') ?? 'noeviction'
+  const count = to.evicted - from.evicted
   if (policy === 'noeviction' || !(count > 0)) return false
   // These policies ignore a key's age, so one eviction now and then is enough.
   if (/-(random|ttl)$/.test(policy)) return spanMs / count <= LONG_WINDOW_MS
-  const databases = [...info].filter(([name]) => /^db\d+$/.test(name))
-  const field = policy.startsWith('volatile') ? /\bexpires=(\d+)/ : /\bkeys=(\d+)/
-  const candidates = databases.reduce((sum, [, text]) => sum + Number(field.exec(text)?.[1]), 0)
-  // A proxy may omit the databases.
-  return databases.length > 0 && (candidates / count) * spanMs < MIN_TURNOVER_MS
+  return spanMs / (to.turnovers - from.turnovers) < MIN_TURNOVER_MS
 }
 
 function hasFreeMemory(info: InfoFields): boolean {

@@ -18,10 +18,16 @@ function infoOf(evicted: number, fields: Fields): Map<string, string> {
 }
 
 /** Returns the verdicts of a minute with one reading a second. */
-function verdicts(evictedAt: (second: number) => number, fields: Fields = {}): EvictionVerdict[] {
+function verdicts(
+  evictedAt: (second: number) => number,
+  fields: Fields | ((second: number) => Fields) = {},
+): EvictionVerdict[] {
   const meter = new EvictionMeter()
   return Array.from({ length: 61 }, (_, second) =>
-    meter.judge(infoOf(evictedAt(second), fields), second * 1_000),
+    meter.judge(
+      infoOf(evictedAt(second), typeof fields === 'function' ? fields(second) : fields),
+      second * 1_000,
+    ),
   )
 }
 
@@ -46,6 +52,26 @@ test('a burst that takes the oldest third of a cache never counts', () => {
 test('a burst that empties a cache counts at once, and until holders have renewed', () => {
   const judged = verdicts((second) => (second >= 40 ? 60_000 : 0))
   expect([judged.indexOf('evicting'), judged.lastIndexOf('evicting')]).toEqual([40, 49])
+})
+
+/** Returns the fields of a cache that has only `keys` left from the 40th second on. */
+const shrinkingTo =
+  (keys: number) =>
+  (second: number): Fields =>
+    second < 40 ? {} : { db0: `keys=${String(keys)},expires=1,avg_ttl=0`, db3: undefined }
+
+test('a cache that has evicted only old keys stays safe when it is flushed', () => {
+  expect(new Set(verdicts((second) => Math.min(second, 39) * 100, shrinkingTo(1)))).toEqual(new Set(['safe']))
+})
+
+test('a lower limit that takes the oldest 40 % of a cache never counts', () => {
+  expect(new Set(verdicts((second) => (second < 40 ? 0 : 24_000), shrinkingTo(36_000)))).toEqual(
+    new Set(['safe']),
+  )
+})
+
+test('evictions among the few keys that a flush has left count at once', () => {
+  expect(verdicts((second) => (second < 42 ? 0 : 20), shrinkingTo(20)).indexOf('evicting')).toBe(42)
 })
 
 test('evictions that begin on an old server count from the second reading of a new process', () => {
