@@ -1,3 +1,4 @@
+import { recordConfirmingSend } from '../../engine/delivery.js'
 import { EngineError, abandonedError, asUnknown, type Delivery, type Engine } from '../../engine/engine.js'
 import { isGranted, type AcquireOperation } from '../../engine/grants.js'
 import type { Operation, ReplyOf } from '../../engine/operations.js'
@@ -59,19 +60,23 @@ export class GrantGate {
       if (this.#state.current(name, sentAtMs) === undefined) this.#state.read(name).catch(ignore)
     return pendingReply.then((reply) => {
       if (!isGranted(reply) || this.#isOpen(names, sentAtMs)) return reply
-      const { generation } = this.#state
       return this.#holdBack(names, sentAtMs, delivery)
         .then((hasPaused) =>
-          // If the client has reconnected since the grant, the restart may have erased it. Repeating an acquire is safe.
-          hasPaused && generation !== this.#state.generation && !delivery.abandoned
-            ? this.#engine.execute<O>(operation, delivery)
-            : reply,
+          hasPaused && !delivery.abandoned ? this.#repeat<O>(operation, delivery) : reply,
         )
         .catch((error: unknown) => {
           // The server has granted, so the caller must undo that.
           throw asUnknown(error)
         })
     })
+  }
+
+  /** The pause has used up part of the lease, and a restart may have erased the grant. A repeated acquire renews it in full. */
+  async #repeat<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
+    const sentAtMs = this.#clock.now()
+    const reply = await this.#engine.execute(operation, delivery)
+    recordConfirmingSend(delivery, sentAtMs)
+    return reply
   }
 
   #isOpen(names: readonly string[], sentAtMs: number): boolean {
