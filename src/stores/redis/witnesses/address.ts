@@ -83,7 +83,7 @@ export class AddressRule {
       reached = await this.#readOverNewConnection()
     } catch (cause) {
       // A server that is full or refuses the login is within reach, which is all that can be known.
-      if (isRefusal(cause) || replyCode(cause) !== undefined) return
+      if (isFull(info) || isRefusal(cause) || replyCode(cause) !== undefined) return
       throw replacedError(
         `a new connection to its address failed (${isError(cause) ? cause.message : String(cause)})`,
         cause,
@@ -103,6 +103,11 @@ export class AddressRule {
       connection.close()
     }
   }
+}
+
+/** A full server hangs up at once, so a client may see a broken pipe or a failed TLS handshake instead of its reason. */
+function isFull(info: InfoFields): boolean {
+  return Number(info.get('connected_clients')) >= Number(info.get('maxclients'))
 }
 
 function replacedError(reason: string, cause?: unknown): AdapterError {

@@ -53,6 +53,11 @@ export function haveSameAuthor(left: SentinelView, right: SentinelView): boolean
   return left.peers.length > 0 && peerIdsOf(left) === peerIdsOf(right)
 }
 
+/** Whether no further view is needed. */
+function suffice(views: readonly SentinelView[], question: SentinelQuestion): boolean {
+  return judgeSentinels(views, question).promotable <= question.prompt || isReplaced(views, question)
+}
+
 function halfOf(count: number): number {
   return Math.ceil(count / 2)
 }
@@ -116,10 +121,13 @@ export class SentinelWitness implements Witness {
     const runId = info.get('run_id')
     if (runId === undefined) return 'absent'
     const question = { runId, prompt, known, sentinelCount: this.#links.length }
-    const { views, refusals } = await this.#collectViews(question)
-    if (question.sentinelCount - refusals < halfOf(question.sentinelCount)) return 'absent'
+    const answers = await this.#collectViews(question)
+    let { views } = answers
+    if (question.sentinelCount - answers.refusals < halfOf(question.sentinelCount)) return 'absent'
     if (views.length === 0) return 'silent'
-    if (views.length < halfOf(question.sentinelCount)) this.#linkToPeers(views)
+    const hasNewPeers = views.length < halfOf(question.sentinelCount) && this.#linkToPeers(views)
+    // A process that makes only one attempt has no next question.
+    if (hasNewPeers && !suffice(views, question)) views = (await this.#collectViews(question, views)).views
     if (isReplaced(views, question)) this.#onReplaced()
     return judgeSentinels(views, question)
   }
@@ -128,8 +136,9 @@ export class SentinelWitness implements Witness {
     for (const link of [...this.#links, ...this.#peerLinks]) link.close()
   }
 
-  /** Keeps the links that work, because a Sentinel does not list itself. */
-  #linkToPeers(views: readonly SentinelView[]): void {
+  /** Keeps the links that work, because a Sentinel does not list itself. Returns whether it has found a new address. */
+  #linkToPeers(views: readonly SentinelView[]): boolean {
+    const tried = new Set([...this.#links, ...this.#peerLinks].map(({ address }) => address))
     const links = new Map(
       this.#peerLinks.filter(({ isInUse }) => isInUse).map((link) => [link.address, link]),
     )
@@ -139,16 +148,19 @@ export class SentinelWitness implements Witness {
       if (link !== undefined && isHeard && !links.has(link.address)) links.set(link.address, link)
     }
     this.#peerLinks = [...links.values()]
+    return this.#peerLinks.some(({ address }) => !tried.has(address))
   }
 
   /** Stops waiting as soon as the views suffice, so that one frozen Sentinel delays nothing. */
-  async #collectViews(question: SentinelQuestion): Promise<{ views: SentinelView[]; refusals: number }> {
-    const answers = { views: [] as SentinelView[], refusals: 0 }
+  async #collectViews(
+    question: SentinelQuestion,
+    earlierViews: readonly SentinelView[] = [],
+  ): Promise<{ views: SentinelView[]; refusals: number }> {
+    const answers = { views: [...earlierViews], refusals: 0 }
     const enough = new Promise<unknown>((resolve) => {
       const onView = (view: SentinelView): void => {
         if (!answers.views.some((other) => haveSameAuthor(view, other))) answers.views.push(view)
-        const isSettled = judgeSentinels(answers.views, question).promotable <= question.prompt
-        if (isSettled || isReplaced(answers.views, question)) resolve(undefined)
+        if (suffice(answers.views, question)) resolve(undefined)
       }
       const onError = (error: unknown): void => {
         if (error instanceof ReplyError) answers.refusals += 1

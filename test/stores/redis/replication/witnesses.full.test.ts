@@ -84,6 +84,16 @@ describe('with Sentinels', { timeout: 120_000 }, () => {
     for (const oldAddress of [first, second]) oldAddress.cutAll()
     await group.data[1]?.kill()
     expect((await holdfast.lock('free').acquire(PATIENT)).held).toBe(true)
+
+    const newcomer = await open('ioredis 6', { kind: 'sentinel', ports, name: PRIMARY_NAME })
+    const isWrittenOffByAll = async () => {
+      const lists = await Promise.all(
+        group.sentinels.map((one) => one.send('SENTINEL', 'REPLICAS', PRIMARY_NAME)),
+      )
+      return lists.every((list) => /last-ok-ping-reply,([7-9]\d{3}|\d{5})/.test(String(list)))
+    }
+    await eventually(isWrittenOffByAll, 'the replica has been silent for 7 s', 30_000)
+    expect(await newcomer.lock('at the first attempt').tryAcquire()).not.toBeNull()
   })
 
   test('that need TLS, Holdfast reaches them with the settings of either library', async () => {
@@ -243,6 +253,18 @@ describe('behind one address', { timeout: 120_000 }, () => {
     await servers.primary.send('CONFIG', 'SET', 'requirepass', 'rotated')
     await servers.replicas[0]?.kill()
     expect((await holdfast.lock('free').acquire(PATIENT)).held).toBe(true)
+  })
+
+  test('a primary whose replica has died goes on while it is full, although a client cannot read that reply', async () => {
+    const tls = await makeCertificates()
+    await using servers = await startReplicas({ replicas: 1, access: { tls } })
+    const client = new Redis({ host: '127.0.0.1', port: servers.primary.port, tls: { ca: tls.ca } })
+    onTestFinished(() => client.disconnect())
+    await using holdfast = createHoldfast(client)
+    await holdfast.lock('first').using(PATIENT, () => undefined)
+    await servers.primary.send('CONFIG', 'SET', 'maxclients', 1)
+    await servers.replicas[0]?.kill()
+    expect(await holdfast.lock('free').using({ waitTime: 15_000 }, () => 'ran')).toBe('ran')
   })
 
   test('a server without replicas gets no WAIT and no further connection', async () => {
