@@ -80,7 +80,7 @@ test('the connection for WAIT carries no acquire unless it has selected the data
   await using one = await openInstance(IOREDIS_6, primary.port, { client: { database: 3 } })
   await one.holdfast.lock('a').isLocked()
   await forbidSelect(primary)
-  await expect(one.holdfast.lock('a').acquire({ waitTime: 1_000 })).rejects.toThrow(/select/)
+  await expect(one.holdfast.lock('a').acquire({ waitTime: 3_000 })).rejects.toThrow(/select/)
   expect(await commandCount(primary, 'wait')).toBe(0)
 })
 

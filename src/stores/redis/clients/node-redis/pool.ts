@@ -1,19 +1,20 @@
 import { afterTick } from '../../../../util/defer.js'
+import { withCheckedReplyFor } from './checked-replies.js'
 import type { NodeRedisPool } from './client.js'
 import { learnConnectionOptions, PLAIN_COMMAND } from './options.js'
 
 /** Sends commands over a pool. Those of one tick share a connection, because several would not keep their order. */
 export class PoolSender {
   readonly #pool: NodeRedisPool
-  #commands: (readonly string[])[] = []
+  #commands: { readonly key: string | undefined; readonly args: readonly string[] }[] = []
   #results: Promise<PromiseSettledResult<unknown>[]> | undefined
 
   constructor(pool: NodeRedisPool) {
     this.#pool = pool
   }
 
-  async send(args: readonly string[]): Promise<unknown> {
-    const index = this.#commands.push(args) - 1
+  async send(key: string | undefined, args: readonly string[]): Promise<unknown> {
+    const index = this.#commands.push({ key, args }) - 1
     this.#results ??= new Promise<void>(afterTick).then(() => this.#flush())
     const result = (await this.#results)[index]
     if (result?.status === 'rejected') throw result.reason
@@ -27,7 +28,11 @@ export class PoolSender {
     return this.#pool.execute((client) => {
       learnConnectionOptions(this.#pool, client)
       // Before node-redis 5.7, a task that rejects also causes an unhandled rejection, which ends the process.
-      return Promise.allSettled(commands.map((args) => client.sendCommand(args, PLAIN_COMMAND)))
+      return Promise.allSettled(
+        commands.map(({ key, args }) =>
+          withCheckedReplyFor(client, key, () => client.sendCommand(args, PLAIN_COMMAND)),
+        ),
+      )
     })
   }
 }
