@@ -37,11 +37,14 @@ export class Restarts {
     const uptime = Number(info.get('uptime_in_seconds'))
     this.#firstSeenAt ??= seenAt
     const lastSeenAt = this.#lastSeenAt.get(primary)
-    // A promoted replica was already running at the last reading. A cluster's node may return at a new address.
+    // A promoted replica may have been running at the last reading. A cluster's node may return at a new address.
     const isNew =
       lastSeenAt === undefined ? seenAt - uptime > this.#firstSeenAt : !(seenAt - uptime < lastSeenAt)
     const oldAtMs = nowMs + MAX_UPTIME_MS - uptime * 1_000
-    if (isNew && oldAtMs > nowMs && !this.#runIds.has(runId)) this.#restarts.set(primary, { oldAtMs })
+    // A server that came back as a replica, as in a rolling restart, got the locks from its primary.
+    const wasReplica = Number(info.get('total_net_repl_input_bytes')) > 0
+    if (isNew && !wasReplica && oldAtMs > nowMs && !this.#runIds.has(runId))
+      this.#restarts.set(primary, { oldAtMs })
     this.#runIds.add(runId)
     this.#lastSeenAt.set(primary, seenAt)
   }

@@ -55,16 +55,12 @@ test('a reset after the handshake is no known gap', async () => {
   })
 })
 
-test('a reset in the turn of a command is a known gap of node-redis 5.9, but not of node-redis 6', async () => {
-  expect(await runWithResets(WITH_COMMAND, {})).toEqual({
-    violations: [],
-    knownGaps: [KNOWN_GAPS.lostCommand],
-  })
-  expect(await runWithResets(WITH_COMMAND, { client: 'node-redis 6' })).toEqual({
-    violations: [],
-    knownGaps: [],
-  })
-})
+test.each(['node-redis 5', 'node-redis 6'] as const)(
+  '%s recovers from a reset in the turn of a command',
+  async (client) => {
+    expect(await runWithResets(WITH_COMMAND, { client })).toEqual({ violations: [], knownGaps: [] })
+  },
+)
 
 test('a node-redis 5.9 client that never reconnects for another reason causes a violation', async () => {
   const withoutNewConnections: LoadLibrary = (...args) => {

@@ -33,6 +33,15 @@ function stoppedLast<T extends AsyncDisposable>(servers: T): T {
   return servers
 }
 
+/**
+ * Makes the server close its port before its connections. A killed one can still accept a client's next connection
+ * and then reset it, from which node-redis 5.9 never recovers: see docs/stores/client-limits.md.
+ */
+async function shutDown(server: RedisServer): Promise<void> {
+  await server.send('SHUTDOWN', 'NOSAVE', 'NOW').catch(() => undefined)
+  await eventually(() => !server.running, 'the server has exited')
+}
+
 /** Returns the clients whose waiter got the lock while the previous holder still believed that it held it. */
 async function overlapsAfter(
   restart: () => Promise<void>,
@@ -63,9 +72,12 @@ test(
   'with every client, a holder hears of a restart before the next caller gets its lock',
   async () => {
     const server = stoppedLast(await startRedis())
-    expect(await overlapsAfter(() => server.restart(), ALL, { kind: 'server', port: server.port })).toEqual(
-      [],
-    )
+    expect(
+      await overlapsAfter(() => shutDown(server).then(() => server.restart()), ALL, {
+        kind: 'server',
+        port: server.port,
+      }),
+    ).toEqual([])
   },
   TIMEOUT_MS,
 )
@@ -77,7 +89,7 @@ test(
     const node = await cluster.primaryOf(slotOf('a'))
     const endpoint = { kind: 'cluster', port: cluster.port } as const
     // Unlike `restart()`, this keeps the node's place in the cluster.
-    const restart = (): Promise<void> => node.kill().then(() => node.start())
+    const restart = (): Promise<void> => shutDown(node).then(() => node.start())
     expect(await overlapsAfter(restart, WITHOUT_POOLS, endpoint)).toEqual([])
   },
   TIMEOUT_MS,
@@ -93,7 +105,9 @@ test(
     const ports = group.sentinels.map(({ port }) => port)
     const kinds = WITHOUT_POOLS.filter(({ name }) => name !== 'valkey-glide 2')
     const endpoint = { kind: 'sentinel', ports, name: PRIMARY_NAME } as const
-    expect(await overlapsAfter(() => primary.restart(), kinds, endpoint)).toEqual([])
+    expect(
+      await overlapsAfter(() => shutDown(primary).then(() => primary.restart()), kinds, endpoint),
+    ).toEqual([])
   },
   TIMEOUT_MS,
 )
@@ -147,6 +161,19 @@ test('a grant that a second restart erases during the pause is taken again', asy
   await server.restart()
   const { owner } = (await lease) ?? {}
   expect(await server.send('HKEYS', 'a')).toEqual([owner])
+})
+
+test('a server that came back as a replica, and was then promoted, grants without a pause', async () => {
+  const primary = stoppedLast(await startRedis())
+  const server = stoppedLast(await startRedis())
+  const holdfast = await afterRestart(server, { replication: { acks: 0 } })
+  await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', 0)
+  await server.send('REPLICAOF', '127.0.0.1', primary.port)
+  const isInSync = async () => String(await server.send('INFO')).includes('master_link_status:up')
+  await eventually(isInSync, 'the replica is in sync')
+  await server.send('REPLICAOF', 'NO', 'ONE')
+  // A pause would outlast this wait.
+  expect((await holdfast.lock('a').acquire({ waitTime: 1_500 })).held).toBe(true)
 })
 
 test('a user who may not run INFO is granted locks after a restart', async () => {
