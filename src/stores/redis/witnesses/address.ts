@@ -5,13 +5,13 @@
 import type { InfoFields } from '../../../engine/facts.js'
 import { majorityAcks, type ReplicaCounts } from '../../../engine/replicas.js'
 import { systemClock } from '../../../util/clock.js'
+import { Connector, whenReady, type Open } from '../../../util/connector.js'
 import { isError } from '../../../util/errors.js'
 import { withTimeout } from '../../../util/timeouts.js'
 import { AdapterError, type ClientAdapter } from '../clients/adapter.js'
 import { replyCode } from '../clients/errors.js'
 import { normalise, parseInfoFields } from '../clients/replies.js'
 import { isRefusal } from '../clients/shared/connecting.js'
-import { countJoining } from './witness.js'
 
 /** How long a check of the address is trusted. */
 const ADDRESS_TTL_MS = 4_000
@@ -20,8 +20,8 @@ const ADDRESS_TTL_MS = 4_000
 export interface AddressHistory {
   /** Whether any earlier reading listed a replica. Undefined before the first. */
   readonly hasSeenReplica: boolean | undefined
-  /** For how long the readings have listed a replica that has confirmed nothing. */
-  readonly unconfirmedMs: number
+  /** How many replicas count although they have confirmed nothing yet. */
+  readonly joining: number
 }
 
 /** What the rule for one address demands of a write. */
@@ -36,12 +36,12 @@ export interface AddressVerdict {
 export function judgeAddress(
   info: InfoFields,
   counts: ReplicaCounts,
-  { hasSeenReplica, unconfirmedMs }: AddressHistory,
+  { hasSeenReplica, joining }: AddressHistory,
 ): AddressVerdict {
   // The backlog exists for an hour after the last replica has left, but also after a backup.
   const mayHaveLostReplica = hasSeenReplica !== false && info.get('repl_backlog_active') === '1'
   return {
-    replicas: counts.inSync + countJoining(counts, unconfirmedMs),
+    replicas: counts.inSync + joining,
     mustCheckAddress: counts.prompt === 0 && mayHaveLostReplica,
   }
 }
@@ -53,6 +53,12 @@ export class AddressRule {
   readonly #needsAll: boolean
   #hasSeenReplica: boolean | undefined
   #trustedUntilMs = -Infinity
+  /** The `master_replid` that the last check expected. */
+  #expectedId: string | undefined
+  /** A lookup or login may take longer than a command. The check then goes on, and serves the next call. */
+  readonly #connector = new Connector<InfoFields>((reached) => {
+    if (reached.get('master_replid') === this.#expectedId) this.#trust()
+  })
 
   /** With `needsAll`, every replica must confirm a write, and not only a majority of the servers. */
   constructor(adapter: ClientAdapter, timeoutMs: number, needsAll: boolean) {
@@ -62,25 +68,34 @@ export class AddressRule {
   }
 
   /** Rejects with {@link AdapterError} if the server may have been replaced. */
-  async requiredAcks(info: InfoFields, counts: ReplicaCounts, unconfirmedMs: number): Promise<number> {
-    const nowMs = systemClock.now()
-    const { replicas, mustCheckAddress } = judgeAddress(info, counts, {
-      hasSeenReplica: this.#hasSeenReplica,
-      unconfirmedMs,
-    })
+  async requiredAcks(info: InfoFields, counts: ReplicaCounts, joining: number): Promise<number> {
+    if (counts.online > 0) this.#hasSeenReplica = true
+    const history = { hasSeenReplica: this.#hasSeenReplica, joining }
+    const { replicas, mustCheckAddress } = judgeAddress(info, counts, history)
     // A cluster's client connects to each node's own address, which never moves.
-    if (mustCheckAddress && !this.#adapter.cluster && nowMs >= this.#trustedUntilMs) {
+    if (mustCheckAddress && !this.#adapter.cluster && systemClock.now() >= this.#trustedUntilMs) {
       await this.#checkAddress(info)
-      this.#trustedUntilMs = nowMs + ADDRESS_TTL_MS
+      this.#trust()
     }
-    this.#hasSeenReplica ||= counts.online > 0
+    this.#hasSeenReplica ??= false
     return this.#needsAll ? replicas : majorityAcks(replicas)
   }
 
+  /** Ends a check that is overdue. */
+  close(): void {
+    this.#connector.stopOverdue()
+  }
+
+  #trust(): void {
+    this.#trustedUntilMs = systemClock.now() + ADDRESS_TTL_MS
+    this.#hasSeenReplica ??= false
+  }
+
   async #checkAddress(info: InfoFields): Promise<void> {
+    this.#expectedId = info.get('master_replid')
     let reached: InfoFields
     try {
-      reached = await this.#readOverNewConnection()
+      reached = await this.#connector.connect(this.#readOverNewConnection, this.#timeoutMs, true)
     } catch (cause) {
       // A server that is full or refuses the login is within reach, which is all that can be known.
       if (isFull(info) || isRefusal(cause) || replyCode(cause) !== undefined) return
@@ -89,15 +104,15 @@ export class AddressRule {
         cause,
       )
     }
-    if (reached.get('master_replid') === info.get('master_replid')) return
+    if (reached.get('master_replid') === this.#expectedId) return
     this.#adapter.onReadonly()
     throw replacedError('its address now leads to another server')
   }
 
-  async #readOverNewConnection(): Promise<InfoFields> {
-    const connection = this.#adapter.openPrimary('')
+  readonly #readOverNewConnection: Open<InfoFields> = async (signal, limitMs) => {
+    const connection = await whenReady(() => this.#adapter.openPrimary(''))(signal, limitMs)
     try {
-      const reply = connection.ready.then(() => connection.command(['INFO', 'replication']))
+      const reply = connection.command(['INFO', 'replication'])
       return parseInfoFields(normalise(await withTimeout(this.#timeoutMs, reply, false)))
     } finally {
       connection.close()

@@ -19,6 +19,7 @@ const MAX_IDLE_MS = 30_000
 export class Successors {
   readonly #witness: Witness | undefined
   readonly #addressRule: AddressRule
+  readonly #needsAll: boolean
   /** How many replicas the primary has had. Undefined until a witness has answered. */
   #known: number | undefined
   #previous: { readonly online: number; readonly inSync: number; readonly atMs: number } | undefined
@@ -29,6 +30,7 @@ export class Successors {
   constructor(adapter: ClientAdapter, timeoutMs: number, needsAll: boolean) {
     this.#witness = witnessOf(adapter, timeoutMs, () => adapter.onReadonly())
     this.#addressRule = new AddressRule(adapter, timeoutMs, needsAll)
+    this.#needsAll = needsAll
   }
 
   /**
@@ -40,15 +42,16 @@ export class Successors {
     const nowMs = systemClock.now()
     this.#unconfirmedSinceMs =
       counts.inSync < counts.online ? Math.min(this.#unconfirmedSinceMs, nowMs) : Infinity
-    const unconfirmedMs = nowMs - this.#unconfirmedSinceMs
+    const joining = countJoining(counts, nowMs - this.#unconfirmedSinceMs, this.#needsAll)
     const promotable = await this.#countPromotable(key, info, counts)
-    if (promotable === undefined) return this.#addressRule.requiredAcks(info, counts, unconfirmedMs)
-    // WAIT does not say who confirmed, so any replica that is about to could stand in for one that may be promoted.
-    return Math.max(counts.prompt + countJoining(counts, unconfirmedMs), promotable)
+    if (promotable === undefined) return this.#addressRule.requiredAcks(info, counts, joining)
+    // WAIT does not say who confirmed, so any prompt replica could stand in for one that may be promoted.
+    return Math.max(counts.prompt + joining, promotable)
   }
 
   close(): void {
     this.#witness?.close?.()
+    this.#addressRule.close()
   }
 
   /** Returns undefined if there is no witness. */
@@ -72,7 +75,7 @@ export class Successors {
     if (answer === 'silent' && this.#known !== undefined) return (this.#known = known)
     if (typeof answer === 'string') {
       this.#absentUntilMs = nowMs + ABSENCE_TTL_MS
-      this.close()
+      this.#witness.close?.()
       return undefined
     }
     return this.#accept(answer, prompt)
@@ -81,7 +84,7 @@ export class Successors {
   #accept({ known, promotable }: Testimony, prompt: number): number {
     this.#known = Math.max(prompt, known)
     // With every replica prompt, there will be no further question.
-    if (prompt >= known) this.close()
+    if (prompt >= known) this.#witness?.close?.()
     return promotable
   }
 }

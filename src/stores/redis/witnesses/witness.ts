@@ -53,8 +53,13 @@ export function peersToBlockElection(peerCount: number): number {
 
 /**
  * Counts the replicas that have confirmed nothing yet, but may do so at any moment. `unconfirmedMs` is for how long the
- * primary has listed one.
+ * primary has listed one. They may as well be loading a snapshot, which a new process cannot know. So beside a replica
+ * that is in sync, they count only with `needsAll`.
  */
-export function countJoining({ online, inSync }: ReplicaCounts, unconfirmedMs: number): number {
-  return unconfirmedMs > MAX_UNCONFIRMED_MS ? 0 : online - inSync
+export function countJoining(
+  { online, inSync }: ReplicaCounts,
+  unconfirmedMs: number,
+  needsAll: boolean,
+): number {
+  return unconfirmedMs <= MAX_UNCONFIRMED_MS && (inSync === 0 || needsAll) ? online - inSync : 0
 }

@@ -1,10 +1,16 @@
 import { describe, expect, test } from 'vitest'
 import { judgeAddress, type AddressHistory } from '../../../../../src/stores/redis/witnesses/address.js'
+import { countJoining } from '../../../../../src/stores/redis/witnesses/witness.js'
 import { readingOf, RECORDINGS, type Scene } from './recordings.js'
 
-function judge(scene: Scene, history: Partial<AddressHistory> = {}) {
+function judge(
+  scene: Scene,
+  history: Partial<AddressHistory & { unconfirmedMs: number }> = {},
+  needsAll = false,
+) {
   const reading = readingOf(scene)
-  return judgeAddress(reading.info, reading, { hasSeenReplica: undefined, unconfirmedMs: 0, ...history })
+  const joining = countJoining(reading, history.unconfirmedMs ?? 0, needsAll)
+  return judgeAddress(reading.info, reading, { hasSeenReplica: history.hasSeenReplica, joining })
 }
 
 describe.each(RECORDINGS)('the rule for one address on $server', ({ address }) => {
@@ -31,13 +37,22 @@ describe.each(RECORDINGS)('the rule for one address on $server', ({ address }) =
 
   test('stops counting a replica that keeps confirming nothing', () => {
     const loading = edited(/,offset=\d+/, ',offset=0')
-    expect([0, 5_000].map((unconfirmedMs) => judge(loading, { unconfirmedMs }).replicas)).toEqual([2, 1])
+    expect([0, 5_000].map((unconfirmedMs) => judge(loading, { unconfirmedMs }, true).replicas)).toEqual([
+      2, 1,
+    ])
+  })
+
+  test('by default, counts a replica that has confirmed nothing only while no other has', () => {
+    const scenes = [/,offset=\d+/, /,offset=\d+/g].map((offsets) => edited(offsets, ',offset=0'))
+    expect(scenes.map((scene) => judge(scene).replicas)).toEqual([1, 2])
   })
 
   test("leaves out a tool that only reads the stream, but not a service's placeholder", () => {
     const tool = edited(/port=\d+,state=online,offset=\d+/, 'port=0,state=online,offset=0')
     const placeholder = { ...tool, info: tool.info.replace(/master_repl_offset.*/, '') }
-    expect([tool, placeholder].map((scene) => judge(scene, { unconfirmedMs: 0 }).replicas)).toEqual([1, 2])
+    expect([tool, placeholder].map((scene) => judge(scene, { unconfirmedMs: 0 }, true).replicas)).toEqual([
+      1, 2,
+    ])
     expect(judge(placeholder, { unconfirmedMs: 5_000 }).replicas).toBe(2)
   })
 })
