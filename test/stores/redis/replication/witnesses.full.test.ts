@@ -1,5 +1,6 @@
 /** With no options, only whoever decides failovers may lower the number of replicas that a write waits for. */
 import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, createHoldfast, type Holdfast, type HoldfastOptions } from 'holdfast'
 import { Redis } from 'ioredis'
 import { createSentinel } from 'redis'
@@ -12,7 +13,7 @@ import { makeCertificates } from '../../../support/access.js'
 import { startCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy } from '../../../support/proxy.js'
-import { startReplicas } from '../../../support/replicas.js'
+import { startReplicas, waitForReplicas, writeThrough } from '../../../support/replicas.js'
 import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { commandCount } from './fixture.js'
@@ -20,6 +21,8 @@ import { commandCount } from './fixture.js'
 const PATIENT = { waitTime: 40_000 }
 /** Long enough for a witness to write off a replica, if it could. */
 const PAST_THE_MARGINS = { waitTime: 7_000 }
+/** The replica count is cached for one second. */
+const COUNT_EXPIRY_MS = 1_100
 const REFUSED = { code: expect.stringMatching(/^HOLDFAST_(REPLICATION|UNAVAILABLE)$/) as unknown }
 
 async function open(
@@ -123,6 +126,24 @@ describe('with Sentinels', { timeout: 120_000 }, () => {
       // Behind one address, the doctor would note that a grant waits for only one of the replicas.
       expect(await findingCodes(holdfast)).not.toContain('replication-any')
     }
+  })
+
+  test("a replica that loads a snapshot beside others does not fail a new process's first attempt", async () => {
+    await using group = await startSentinelGroup({ noFailover: true })
+    const primary = await group.primary()
+    await primary.send('DEBUG', 'POPULATE', 200)
+    await writeThrough(primary, 2, 'SET', 'confirmed', 1)
+    const loading = await startRedis({
+      args: ['--replicaof', `127.0.0.1 ${String(primary.port)}`, '--key-load-delay', '500000'],
+    })
+    onTestFinished(async () => {
+      await loading.kill()
+      await loading.stop()
+    })
+    await waitForReplicas(primary, 3)
+    const holdfast = await open('ioredis 6', endpointOf(group), { commandTimeout: 30_000 })
+    expect(await holdfast.lock('a').tryUsing(() => 'ran')).toMatchObject({ value: 'ran' })
+    expect(await primary.send('INFO', 'replication')).toContain('state=online,offset=0')
   })
 
   test('that have never answered Holdfast, the rule for one address applies', async () => {
@@ -265,6 +286,58 @@ describe('behind one address', { timeout: 120_000 }, () => {
     await servers.primary.send('CONFIG', 'SET', 'maxclients', 1)
     await servers.replicas[0]?.kill()
     expect(await holdfast.lock('free').using({ waitTime: 15_000 }, () => 'ran')).toBe('ran')
+  })
+
+  test('a primary whose replica has died goes on, even if a new connection takes longer than a command may', async () => {
+    await using servers = await startReplicas({ replicas: 1 })
+    await servers.replicas[0]?.kill()
+    await untilListed(servers.primary, 0)
+    using address = await startProxy({ port: servers.primary.port })
+    const holdfast = await open(
+      'node-redis 6',
+      { kind: 'server', port: address.port },
+      { commandTimeout: 500 },
+    )
+    address.delayReplies(1_000, 'HELLO')
+    const isGranted = () =>
+      holdfast
+        .lock('a')
+        .using({ waitTime: 2_000 }, () => true)
+        .catch(() => false)
+    await eventually(isGranted, 'the lock is granted', 30_000)
+  })
+
+  test('a prolongation awaits neither the count of the replicas nor NOSCRIPT, so that it needs one turn of the event loop', async () => {
+    await using servers = await startReplicas({ replicas: 1 })
+    using address = await startProxy({ port: servers.primary.port })
+    const holdfast = await open(
+      'ioredis 6',
+      { kind: 'server', port: address.port },
+      { commandTimeout: 60_000 },
+    )
+    const lease = await holdfast.lock('a').acquire({ leaseTime: 600_000 })
+    await sleep(COUNT_EXPIRY_MS)
+    const evalshas = await commandCount(servers.primary, 'evalsha')
+    const counts = address.holdRequests('INFO')
+    const extension = lease.extend(900_000)
+    const isProlonged = async () => Number(await servers.primary.send('PTTL', 'a')) > 600_000
+    await eventually(isProlonged, 'the server has prolonged the lock')
+    counts.release()
+    await extension
+    expect(await commandCount(servers.primary, 'evalsha')).toBe(evalshas)
+    await lease.release()
+  })
+
+  test("a replica that was removed while a process was idle does not fail that process's next attempt", async () => {
+    await using servers = await startReplicas({ replicas: 3 })
+    await writeThrough(servers.primary, 3, 'SET', 'confirmed', 1)
+    const options = { commandTimeout: 30_000, replication: { timeout: 3_000 } }
+    const holdfast = await open('ioredis 6', { kind: 'server', port: servers.primary.port }, options)
+    await holdfast.lock('first').using(PATIENT, () => undefined)
+    for (const replica of servers.replicas.slice(1)) await replica.kill()
+    await untilListed(servers.primary, 1)
+    await sleep(COUNT_EXPIRY_MS)
+    expect(await holdfast.lock('a').tryUsing(() => 'ran')).toMatchObject({ value: 'ran' })
   })
 
   test('a server without replicas gets no WAIT and no further connection', async () => {
