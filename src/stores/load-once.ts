@@ -12,7 +12,7 @@ export function loadOnce<Store>(load: () => Store): () => Store {
     } catch (error) {
       if (!isPackageMissing(error)) throw error
       throw new TypeError(
-        'Holdfast cannot find the file with the code for this call. If the package holdfast was replaced or ' +
+        'Holdfast cannot find the file with the code for this store. If the package holdfast was replaced or ' +
           'removed after this process started, restart the process. Otherwise reinstall the package',
         { cause: error },
       )

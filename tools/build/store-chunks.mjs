@@ -1,5 +1,4 @@
 // Puts each store of src/stores/on-demand.ts into its own chunk, which is loaded when the store is first used.
-// The doctor's checks, in src/doctor/on-demand.ts, are treated as one more store.
 //
 // A store's chunk exports a function that receives the exports of the main chunk. If it required the main chunk
 // instead, it would get a second copy after `jest.resetModules()`, or that of another version after a deployment.
@@ -8,6 +7,7 @@
 import { join } from 'node:path'
 
 const src = join(import.meta.dirname, '../../src')
+const ON_DEMAND_MODULE = join(src, 'stores/on-demand.ts')
 const REQUIRE_MAIN_CHUNK = 'require("./holdfast.cjs")'
 const REQUIRE_SQL_CHUNK = /require\("\.\/sql-[^"]+"\)/
 
@@ -15,7 +15,6 @@ const STORES = [
   { name: 'sql', entry: 'stores/sql/index.ts', loader: 'loadSqlStore' },
   { name: 'sqlite', entry: 'stores/sql/sqlite/index.ts', loader: 'loadSqliteStore' },
   { name: 'zookeeper', entry: 'stores/zookeeper/backend.ts', loader: 'loadZooKeeperStore' },
-  { name: 'doctor', entry: 'doctor/doctor.ts', loader: 'loadDoctor' },
 ]
 
 /** @param {import('rolldown').RenderedChunk} chunk */
@@ -26,9 +25,8 @@ export const storeChunksPlugin = {
   name: 'store-chunks',
 
   load(id) {
-    const stores = STORES.filter(({ entry }) => id === join(src, entry.replace(/\/.*/, '/on-demand.ts')))
-    if (stores.length === 0) return null
-    const loaders = stores.map(({ name, entry, loader }) => {
+    if (id !== ON_DEMAND_MODULE) return null
+    const loaders = STORES.map(({ name, entry, loader }) => {
       // The SQL chunk exports more than its entry point does: the modules that it shares with the SQLite chunk.
       const reference = this.emitFile({
         type: 'chunk',
@@ -38,7 +36,7 @@ export const storeChunksPlugin = {
       })
       return `export const ${loader} = loadOnce(() => import.meta.ROLLDOWN_FILE_URL_${reference})`
     })
-    return [`import { loadOnce } from '../stores/load-once.js'`, ...loaders].join('\n')
+    return [`import { loadOnce } from './load-once.js'`, ...loaders].join('\n')
   },
 
   // The path is a string literal, so that an application's bundler includes the chunk.
