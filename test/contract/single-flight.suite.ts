@@ -51,11 +51,23 @@ async function setUp(harness: Harness, settings?: HoldfastOptions) {
 }
 
 function sharing(harness: Harness): void {
-  test('returns any checked value except undefined without taking the lock', async () => {
+  test('returns any checked value except null and undefined without taking the lock', async () => {
     const { name, entry, call } = await setUp(harness)
     const starts = collectEvents('holdfast:acquire:start', name)
-    for (const value of [0, '', false, null, NaN]) expect(await call({ check: () => value })).toBe(value)
+    for (const value of [0, '', false, NaN]) expect(await call({ check: () => value })).toBe(value)
     expect([starts, entry.leases]).toEqual([[], []])
+  })
+
+  test('runs the work if the check returns null, as a client does for a missing key', async () => {
+    const { env, name, holdfast } = await setUp(harness)
+    expect(await env.settled(holdfast.singleFlight(name, { check: () => null }, () => 'built'))).toBe('built')
+  })
+
+  harness.timed('a waiter whose checks return null times out instead of returning null', async () => {
+    const { env, name, holdfast } = await setUp(harness)
+    await env.settled((await env.holdfast()).lock(name).acquire())
+    const flight = holdfast.singleFlight(name, { check: () => null, waitTime: 50 }, () => 'built')
+    await expect(env.settled(flight)).rejects.toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
   })
 
   test('concurrent callers share one result, even undefined, and nothing is stored', async () => {
