@@ -8,6 +8,7 @@ import {
   type OnceOptions,
   type OnceResult,
 } from '../../src/index.js'
+import { pastTick } from '../support/ticks.js'
 import { Gate } from './concurrency.js'
 import { collectEvents } from './events.js'
 import type { Harness } from './harness.js'
@@ -32,6 +33,11 @@ class JobFixture {
     this.#harness = harness
     this.name = harness.uniqueName()
     this.nowMs = harness.time === 'manual' ? new ManualClock().wall() + harness.env.now() : Date.now()
+  }
+
+  /** Returns a tick in the past. A manual clock is in 1970. */
+  at(offsetMs: number): number {
+    return this.#harness.time === 'manual' ? offsetMs : pastTick(offsetMs)
   }
 
   /** Runs a job that returns at once. */
@@ -99,7 +105,7 @@ function declareAtMostOnce(harness: Harness): void {
 
   test('runs each tick for exactly one of several concurrent callers', async () => {
     const [fixture, one, other] = await setUp(harness)
-    for (let at = 0; at < 5; at++) {
+    for (let at = fixture.at(0); at < fixture.at(5); at++) {
       const calls = [one, other, one, other].map((holdfast) => holdfast.once(fixture.name, { at }, job))
       const results = await harness.env.settled(Promise.all(calls))
       expect(results.sort((a, b) => Number(b.ran) - Number(a.ran))).toEqual([RAN, DONE, DONE, DONE])
@@ -108,9 +114,9 @@ function declareAtMostOnce(harness: Harness): void {
 
   test('does not touch the lock for a tick that is done', async () => {
     const [fixture, one, late] = await setUp(harness)
-    await fixture.tick(one, 1)
+    await fixture.tick(one, fixture.at(1))
     const attempts = collectEvents('holdfast:acquire:start', fixture.name)
-    expect(await fixture.tick(late, 1)).toEqual(DONE)
+    expect(await fixture.tick(late, fixture.at(1))).toEqual(DONE)
     expect(attempts).toEqual([])
   })
 
@@ -119,10 +125,10 @@ function declareAtMostOnce(harness: Harness): void {
     async () => {
       const { env } = harness
       const [fixture, one, other] = await setUp(harness)
-      await fixture.tick(other, 1)
+      await fixture.tick(other, fixture.at(1))
       const lease = await env.settled(other.lock(fixture.name).acquire())
       const refusals = collectEvents('holdfast:acquire:timeout', fixture.name)
-      const run = one.once(fixture.name, { at: 2 }, job)
+      const run = one.once(fixture.name, { at: fixture.at(2) }, job)
       await env.until(() => refusals.length > 1, 'the call has retried')
       await env.settled(lease.release())
       expect(await env.settled(run)).toEqual(RAN)
@@ -142,7 +148,7 @@ function declareAtMostOnce(harness: Harness): void {
 
   test('does not list the records of a job as locks', async () => {
     const [fixture, holdfast] = await setUp(harness)
-    await fixture.tick(holdfast, 1)
+    await fixture.tick(holdfast, fixture.at(1))
     const listed = []
     for await (const lock of holdfast.locks({ pattern: `*${fixture.name}*` })) listed.push(lock)
     expect(listed.filter(({ name }) => name.includes('holdfast_tick'))).toEqual([])
@@ -153,30 +159,32 @@ function declareOverlap(harness: Harness): void {
   test('skips a tick while an earlier one runs, says so, and lets a later caller run it', async () => {
     const [fixture, one, other] = await setUp(harness)
     const events = collectEvents('holdfast:tick', fixture.name)
-    const end = await fixture.begin(one, { at: 1 })
+    const end = await fixture.begin(one, { at: fixture.at(1) })
     const attempts = collectEvents('holdfast:acquire:start', fixture.name)
-    expect(await fixture.tick(other, 1)).toEqual(DONE)
-    expect(await fixture.tick(other, 2)).toEqual(RUNNING)
-    expect(await fixture.tick(one, 2)).toEqual(RUNNING)
+    expect(await fixture.tick(other, fixture.at(1))).toEqual(DONE)
+    expect(await fixture.tick(other, fixture.at(2))).toEqual(RUNNING)
+    expect(await fixture.tick(one, fixture.at(2))).toEqual(RUNNING)
     expect(attempts).toHaveLength(2)
     expect(await end()).toEqual(RAN)
-    expect(await fixture.tick(other, 2)).toEqual(RAN)
-    const outcomes = events.map(({ at, outcome }) => `${at} ${outcome}`)
+    expect(await fixture.tick(other, fixture.at(2))).toEqual(RAN)
+    const outcomes = events.map(({ at, outcome }) => `${at - fixture.at(0)} ${outcome}`)
     expect(outcomes).toEqual(['1 done', '2 running', '2 running', '1 ran', '2 ran'])
   })
 
   test('does not re-enter from inside its own job', async () => {
     const [fixture, holdfast] = await setUp(harness)
-    const run = holdfast.once(fixture.name, { at: 1 }, () => holdfast.once(fixture.name, { at: 2 }, job))
+    const run = holdfast.once(fixture.name, { at: fixture.at(1) }, () =>
+      holdfast.once(fixture.name, { at: fixture.at(2) }, job),
+    )
     expect(await harness.env.settled(run)).toEqual({ ran: true, value: RUNNING })
   })
 
   test('with `overlap`, starts a tick beside an earlier one, but still only once', async () => {
     const [fixture, one, other] = await setUp(harness)
-    const end = await fixture.begin(one, { at: 1, overlap: true })
-    expect(await fixture.tick(other, 1, { overlap: true })).toEqual(DONE)
-    expect(await fixture.tick(other, 2, { overlap: true })).toEqual(RAN)
-    expect(await fixture.tick(one, 2, { overlap: true })).toEqual(DONE)
+    const end = await fixture.begin(one, { at: fixture.at(1), overlap: true })
+    expect(await fixture.tick(other, fixture.at(1), { overlap: true })).toEqual(DONE)
+    expect(await fixture.tick(other, fixture.at(2), { overlap: true })).toEqual(RAN)
+    expect(await fixture.tick(one, fixture.at(2), { overlap: true })).toEqual(DONE)
     expect(await end()).toEqual(RAN)
   })
 }
@@ -186,26 +194,29 @@ function declareFailures(harness: Harness): void {
     const [fixture, one, other] = await setUp(harness)
     const events = collectEvents('holdfast:tick', fixture.name)
     const error = new Error('no printer')
-    const run = one.once(fixture.name, { at: 1 }, () => Promise.reject(error))
+    const run = one.once(fixture.name, { at: fixture.at(1) }, () => Promise.reject(error))
     await expect(harness.env.settled(run)).rejects.toBe(error)
-    expect(events).toMatchObject([{ at: 1, outcome: 'failed', error }])
-    expect(await fixture.tick(other, 1)).toEqual(DONE)
-    expect(await fixture.tick(other, 2)).toEqual(RAN)
+    expect(events).toMatchObject([{ at: fixture.at(1), outcome: 'failed', error }])
+    expect(await fixture.tick(other, fixture.at(1))).toEqual(DONE)
+    expect(await fixture.tick(other, fixture.at(2))).toEqual(RAN)
   })
 
   test('leaves the tick to other hosts if it cannot use the lock', async () => {
     const [fixture, holdfast] = await setUp(harness)
     await harness.env.writeUnrelatedData(fixture.name, 'list')
-    await expect(fixture.tick(holdfast, 1)).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE' })
+    await expect(fixture.tick(holdfast, fixture.at(1))).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE' })
     await harness.env.remove(fixture.name)
-    expect(await fixture.tick(holdfast, 1)).toEqual(RAN)
+    expect(await fixture.tick(holdfast, fixture.at(1))).toEqual(RAN)
   })
 
   harness.testWithoutSessions("rejects if unrelated data has the tick record's name", async () => {
     const [fixture, holdfast] = await setUp(harness)
     const key = `holdfast_tick:${fixture.name}`
     await harness.env.writeUnrelatedData(key, 'list')
-    await expect(fixture.tick(holdfast, 1)).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE', key })
+    await expect(fixture.tick(holdfast, fixture.at(1))).rejects.toMatchObject({
+      code: 'HOLDFAST_WRONG_TYPE',
+      key,
+    })
   })
 }
 
@@ -214,10 +225,10 @@ function declareRecord(harness: Harness): void {
     const [fixture, reader] = await setUp(harness)
     const runner = await harness.env.holdfast({ identity: { name: 'billing', host: 'höst-1' } })
     expect(await fixture.status(reader)).toBeUndefined()
-    const end = await fixture.begin(runner, { at: 1 })
+    const end = await fixture.begin(runner, { at: fixture.at(1) })
     expect(await fixture.status(reader)).toEqual({
       name: fixture.name,
-      tick: 1,
+      tick: fixture.at(1),
       attempt: 1,
       outcome: 'running',
       startedAt: expect.any(Number) as number,
@@ -228,9 +239,13 @@ function declareRecord(harness: Harness): void {
     expect([outcome, lastSuccessAt]).toEqual(['succeeded', endedAt])
     expect(endedAt).toBeGreaterThanOrEqual(startedAt)
     const events = collectEvents('holdfast:tick', fixture.name)
-    await fixture.fail(reader, 2)
-    expect(await fixture.status(runner)).toMatchObject({ tick: 2, outcome: 'failed', lastSuccessAt })
-    await fixture.tick(runner, 2)
+    await fixture.fail(reader, fixture.at(2))
+    expect(await fixture.status(runner)).toMatchObject({
+      tick: fixture.at(2),
+      outcome: 'failed',
+      lastSuccessAt,
+    })
+    await fixture.tick(runner, fixture.at(2))
     expect(events).toMatchObject([{ lastSuccessAt }, { outcome: 'done', lastSuccessAt }])
   })
 
@@ -239,60 +254,66 @@ function declareRecord(harness: Harness): void {
     const [fixture, holdfast] = await setUp(harness)
     const names = ['/a', '/a:run', '/b ü*'].map((suffix) => fixture.name + suffix)
     for (const name of [fixture.name, ...names].reverse())
-      await env.settled(holdfast.once(name, { at: 1 }, job))
+      await env.settled(holdfast.once(name, { at: fixture.at(1) }, job))
     const jobs = await env.settled(holdfast.jobs({ pattern: `${fixture.name}/*` }))
     expect(jobs).toMatchObject(names.map((name) => ({ name, outcome: 'succeeded' })))
   })
 
   test('with `overlap`, an earlier run that ends later counts as a success, but not as the last run', async () => {
     const [fixture, one, other] = await setUp(harness)
-    const end = await fixture.begin(one, { at: 1, overlap: true })
+    const end = await fixture.begin(one, { at: fixture.at(1), overlap: true })
     expect(await fixture.status(other)).toMatchObject({ outcome: 'running' })
-    await fixture.fail(other, 2, { overlap: true })
+    await fixture.fail(other, fixture.at(2), { overlap: true })
     await end()
     const lastSuccessAt = expect.any(Number) as number
-    expect(await fixture.status(other)).toMatchObject({ tick: 2, outcome: 'failed', lastSuccessAt })
+    expect(await fixture.status(other)).toMatchObject({
+      tick: fixture.at(2),
+      outcome: 'failed',
+      lastSuccessAt,
+    })
   })
 
   test('after a reset, the job is not listed and its tick runs again, even if a run was in progress', async () => {
     const [fixture, one, operator] = await setUp(harness)
     const reset = () => harness.env.settled(operator.resetJob(fixture.name))
     expect(await reset()).toBe(false)
-    await fixture.tick(one, 1)
-    const end = await fixture.begin(one, { at: 2 })
+    await fixture.tick(one, fixture.at(1))
+    const end = await fixture.begin(one, { at: fixture.at(2) })
     expect(await reset()).toBe(true)
     expect(await end()).toEqual(RAN)
     expect(await fixture.status(operator)).toBeUndefined()
-    await fixture.fail(one, 2)
+    await fixture.fail(one, fixture.at(2))
     expect(await fixture.status(operator)).toMatchObject({ attempt: 1, lastSuccessAt: undefined })
   })
 
   harness.testWithoutSessions("runs the job although unrelated data has the run record's name", async () => {
     const [fixture, holdfast] = await setUp(harness)
     await harness.env.writeUnrelatedData(`holdfast_tick:${fixture.name}:holdfast_run`, 'list')
-    expect(await fixture.tick(holdfast, 1)).toEqual(RAN)
-    expect(await fixture.status(holdfast)).toMatchObject({ tick: 1, outcome: 'unknown' })
+    expect(await fixture.tick(holdfast, fixture.at(1))).toEqual(RAN)
+    expect(await fixture.status(holdfast)).toMatchObject({ tick: fixture.at(1), outcome: 'unknown' })
   })
 }
 
 function declareAttempts(harness: Harness): void {
   test('runs a failed tick up to `attempts` times, and only while it is the latest', async () => {
     const [fixture, one, other] = await setUp(harness)
-    for (const holdfast of [one, other, one]) await fixture.fail(holdfast, 1, RETRY)
-    expect(await fixture.tick(other, 1, RETRY)).toEqual({ ...DONE, outcome: 'failed' })
+    for (const holdfast of [one, other, one]) await fixture.fail(holdfast, fixture.at(1), RETRY)
+    expect(await fixture.tick(other, fixture.at(1), RETRY)).toEqual({ ...DONE, outcome: 'failed' })
     expect(await fixture.status(other)).toMatchObject({ attempt: 3, outcome: 'failed' })
-    await fixture.fail(one, 2, RETRY)
-    expect(await fixture.tick(other, 1, { attempts: 9 })).toEqual({ ...DONE, outcome: 'unknown' })
+    await fixture.fail(one, fixture.at(2), RETRY)
+    expect(await fixture.tick(other, fixture.at(1), { attempts: 9 })).toEqual({ ...DONE, outcome: 'unknown' })
   })
 
   test('gives the next attempt to one of several concurrent callers, and never repeats its success', async () => {
     const [fixture, one, other] = await setUp(harness)
-    await fixture.fail(one, 1)
+    await fixture.fail(one, fixture.at(1))
     const attempt = (holdfast: Holdfast) =>
-      holdfast.once(fixture.name, { at: 1, ...RETRY }, (lease: JobLease) => lease.tick)
+      holdfast.once(fixture.name, { at: fixture.at(1), ...RETRY }, (lease: JobLease) => lease.tick)
     const results = await harness.env.settled(Promise.all([one, other, one, other].map(attempt)))
-    expect(results.filter(({ ran }) => ran)).toEqual([{ ran: true, value: { at: 1, attempt: 2 } }])
-    expect(await fixture.tick(other, 1, RETRY)).toEqual({ ...DONE, outcome: 'succeeded' })
+    expect(results.filter(({ ran }) => ran)).toEqual([
+      { ran: true, value: { at: fixture.at(1), attempt: 2 } },
+    ])
+    expect(await fixture.tick(other, fixture.at(1), RETRY)).toEqual({ ...DONE, outcome: 'succeeded' })
   })
 
   harness.timed(
@@ -306,7 +327,7 @@ function declareAttempts(harness: Harness): void {
         throw new Error('no printer')
       }
       const attempt = (holdfast: Holdfast) =>
-        Promise.allSettled([holdfast.once(fixture.name, { at: 1, ...RETRY }, failingJob)])
+        Promise.allSettled([holdfast.once(fixture.name, { at: fixture.at(1), ...RETRY }, failingJob)])
       await env.settled(attempt(fast))
 
       const engine = engineOf(slow)
@@ -331,20 +352,23 @@ function declareAttempts(harness: Harness): void {
 
   test('does not retry a run that is in progress, whichever lock it holds', async () => {
     const [fixture, one, other] = await setUp(harness)
-    await fixture.fail(one, 1)
-    const end = await fixture.begin(one, { at: 1, ...RETRY })
-    expect(await fixture.tick(other, 1, RETRY)).toEqual({ ...DONE, outcome: 'running' })
-    expect(await fixture.tick(other, 1, { ...RETRY, overlap: true })).toEqual({ ...DONE, outcome: 'running' })
-    expect(await fixture.tick(other, 2, RETRY)).toEqual(RUNNING)
+    await fixture.fail(one, fixture.at(1))
+    const end = await fixture.begin(one, { at: fixture.at(1), ...RETRY })
+    expect(await fixture.tick(other, fixture.at(1), RETRY)).toEqual({ ...DONE, outcome: 'running' })
+    expect(await fixture.tick(other, fixture.at(1), { ...RETRY, overlap: true })).toEqual({
+      ...DONE,
+      outcome: 'running',
+    })
+    expect(await fixture.tick(other, fixture.at(2), RETRY)).toEqual(RUNNING)
     await end()
   })
 
   test('reports a run without its lock as crashed, and retries it only with `attempts`', async () => {
     const [fixture, one, other] = await setUp(harness)
-    const end = await fixture.crash(one, { at: 1 })
+    const end = await fixture.crash(one, { at: fixture.at(1) })
     expect(await fixture.status(other)).toMatchObject({ outcome: 'crashed', endedAt: undefined })
-    expect(await fixture.tick(other, 1)).toEqual(DONE)
-    expect(await fixture.tick(other, 1, RETRY)).toEqual(RAN)
+    expect(await fixture.tick(other, fixture.at(1))).toEqual(DONE)
+    expect(await fixture.tick(other, fixture.at(1), RETRY)).toEqual(RAN)
     await end()
     expect(await fixture.status(other)).toMatchObject({ attempt: 2, outcome: 'succeeded' })
   })
@@ -357,7 +381,7 @@ function declareAttempts(harness: Harness): void {
       const engine = engineOf(stopped)
       const execute = engine.execute.bind(engine)
       // The first tick finds no record, and the second finds that of the first.
-      for (const at of [1, 2]) {
+      for (const at of [fixture.at(1), fixture.at(2)]) {
         const [hasClaimed, mayContinue] = [new Gate(), new Gate()]
         engine.execute = async (operation, delivery) => {
           const reply = await execute(operation, delivery)
@@ -382,9 +406,9 @@ function declareAttempts(harness: Harness): void {
 
   test('tells a skipped caller that the last attempt has crashed', async () => {
     const [fixture, one, other] = await setUp(harness)
-    await fixture.fail(one, 1)
-    const end = await fixture.crash(one, { at: 1, attempts: 2 })
-    expect(await fixture.tick(other, 1, { attempts: 2 })).toEqual({ ...DONE, outcome: 'crashed' })
+    await fixture.fail(one, fixture.at(1))
+    const end = await fixture.crash(one, { at: fixture.at(1), attempts: 2 })
+    expect(await fixture.tick(other, fixture.at(1), { attempts: 2 })).toEqual({ ...DONE, outcome: 'crashed' })
     await end()
   })
 }
@@ -395,18 +419,18 @@ function declareCoordinator(harness: Harness): void {
     const [fixture, first, second] = await setUp(harness)
     const [one, other] = [first.cronCoordinator(), second.cronCoordinator()]
     const keyAt = (atMs: number): string => `${fixture.name}:${new Date(atMs).toISOString()}`
-    expect(await env.settled(one.shouldRun(keyAt(1)))).toBe(true)
-    expect(await env.settled(other.shouldRun(keyAt(1)))).toBe(false)
-    expect(await env.settled(other.shouldRun(keyAt(2)))).toBe(false)
+    expect(await env.settled(one.shouldRun(keyAt(fixture.at(1))))).toBe(true)
+    expect(await env.settled(other.shouldRun(keyAt(fixture.at(1))))).toBe(false)
+    expect(await env.settled(other.shouldRun(keyAt(fixture.at(2))))).toBe(false)
     const events = collectEvents('holdfast:tick', fixture.name)
-    await env.settled(one.onComplete(keyAt(1)))
+    await env.settled(one.onComplete(keyAt(fixture.at(1))))
     expect(events).toMatchObject([{ outcome: 'unknown' }])
     expect(await fixture.status(second)).toMatchObject({ outcome: 'unknown', lastSuccessAt: undefined })
-    expect(await fixture.tick(second, 1, RETRY)).toEqual({ ...DONE, outcome: 'unknown' })
+    expect(await fixture.tick(second, fixture.at(1), RETRY)).toEqual({ ...DONE, outcome: 'unknown' })
     expect(await env.settled(second.lock(fixture.name).isLocked())).toBe(false)
-    expect(await env.settled(other.shouldRun(keyAt(1)))).toBe(false)
-    expect(await env.settled(other.shouldRun(keyAt(3)))).toBe(true)
-    await env.settled(other.onComplete(keyAt(3)))
+    expect(await env.settled(other.shouldRun(keyAt(fixture.at(1))))).toBe(false)
+    expect(await env.settled(other.shouldRun(keyAt(fixture.at(3))))).toBe(true)
+    await env.settled(other.onComplete(keyAt(fixture.at(3))))
     await expect(env.settled(one.shouldRun(keyAt(fixture.nowMs + HOUR_MS)))).rejects.toThrow(RangeError)
   })
 }

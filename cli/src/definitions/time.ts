@@ -20,11 +20,18 @@ const FORMATS = [
   `${DAY} ${MONTH_NAME} ${CLOCK}${ZONE} ${YEAR}`,
 ]
 
+/** Minutes, or a date such as `20300131`, fall before this time if they are read as seconds. */
+const OLDEST_TIME_MS = Date.UTC(2000, 0)
+
 /** Parses a time into epoch milliseconds. A zone is required, because hosts may differ. @throws InvalidArgumentError */
 export function parseTime(text: string): number {
   const plainText = text.trim().toLowerCase().replace(/\s+/g, ' ')
   const timeMs = parseUnixTime(plainText) ?? parseCalendarTime(plainText)
-  if (timeMs >= 0) return timeMs
+  if (timeMs >= OLDEST_TIME_MS) return timeMs
+  if (timeMs >= 0)
+    throw new InvalidArgumentError(
+      `It means ${new Date(timeMs).toJSON()}, but must be in the year 2000 or later. A number is read as Unix seconds; write a date as 2030-01-31.`,
+    )
   throw new InvalidArgumentError(
     'It must be Unix seconds, or a time with a zone such as 2030-01-31T03:00:00Z. The zone must be Z, UTC or an offset, as "date -Iseconds" prints it.',
   )

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import type { JobLease } from '../../../src/index.js'
 import type { Library } from './libraries.js'
 import type { Store } from './stores.js'
+import { pastTick } from '../../support/ticks.js'
 
 const succeed = ({ tick }: JobLease): number => tick.attempt
 const fail = (): Promise<never> => Promise.reject(new Error('failed'))
@@ -19,15 +20,17 @@ export function runRecordSuite(store: Store, first: Library, second: Library): v
 
   test('run record: both versions count the same attempts, until one resets the job', async () => {
     const { name, mine, theirs, pattern } = await setUp()
-    await expect(mine.once(name, { at: 1 }, fail)).rejects.toThrow('failed')
-    await expect(theirs.once(name, { at: 1, attempts: 2 }, fail)).rejects.toThrow('failed')
-    expect(await mine.once(name, { at: 1, attempts: 2 }, succeed)).toEqual(done('failed'))
-    expect(await mine.once(name, { at: 1, attempts: 3 }, succeed)).toEqual({ ran: true, value: 3 })
-    expect(await theirs.once(name, { at: 1, attempts: 9 }, succeed)).toEqual(done('succeeded'))
+    await expect(mine.once(name, { at: pastTick(1) }, fail)).rejects.toThrow('failed')
+    await expect(theirs.once(name, { at: pastTick(1), attempts: 2 }, fail)).rejects.toThrow('failed')
+    expect(await mine.once(name, { at: pastTick(1), attempts: 2 }, succeed)).toEqual(done('failed'))
+    expect(await mine.once(name, { at: pastTick(1), attempts: 3 }, succeed)).toEqual({ ran: true, value: 3 })
+    expect(await theirs.once(name, { at: pastTick(1), attempts: 9 }, succeed)).toEqual(done('succeeded'))
 
     expect(await theirs.resetJob(name)).toBe(true)
-    expect(await mine.once(name, { at: 1 }, (lease) => lease.markUnknown())).toMatchObject({ ran: true })
-    expect(await theirs.once(name, { at: 1, attempts: 9 }, succeed)).toEqual(done('unknown'))
+    expect(await mine.once(name, { at: pastTick(1) }, (lease) => lease.markUnknown())).toMatchObject({
+      ran: true,
+    })
+    expect(await theirs.once(name, { at: pastTick(1), attempts: 9 }, succeed)).toEqual(done('unknown'))
     expect(await theirs.jobs({ pattern })).toMatchObject([{ attempt: 1, lastSuccessAt: undefined }])
   })
 
@@ -38,9 +41,11 @@ export function runRecordSuite(store: Store, first: Library, second: Library): v
       seen.push(...(await theirs.jobs({ pattern })))
       await theirs.lock(name).forceRelease()
       seen.push(...(await theirs.jobs({ pattern })))
-      seen.push(await theirs.once(name, { at: 1, attempts: 2 }, succeed))
+      seen.push(await theirs.once(name, { at: pastTick(1), attempts: 2 }, succeed))
     }
-    await expect(mine.once(name, { at: 1 }, job)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+    await expect(mine.once(name, { at: pastTick(1) }, job)).rejects.toMatchObject({
+      code: 'HOLDFAST_LEASE_LOST',
+    })
     expect(seen).toMatchObject([{ outcome: 'running' }, { outcome: 'crashed' }, { ran: true, value: 2 }])
     expect(await mine.jobs({ pattern })).toMatchObject([{ outcome: 'succeeded', attempt: 2 }])
   })
@@ -50,15 +55,18 @@ export function runRecordSuite(store: Store, first: Library, second: Library): v
     const announce = () => expect(mine.once(name, { at: 1e15 }, succeed)).rejects.toThrow(RangeError)
     await announce()
     expect(await theirs.jobs({ pattern })).toEqual([])
-    await expect(theirs.once(name, { at: 1 }, fail)).rejects.toThrow('failed')
+    await expect(theirs.once(name, { at: pastTick(1) }, fail)).rejects.toThrow('failed')
     await announce()
-    expect(await theirs.jobs({ pattern })).toMatchObject([{ tick: 1, outcome: 'failed' }])
-    expect(await theirs.once(name, { at: 1, attempts: 2 }, succeed)).toEqual({ ran: true, value: 2 })
+    expect(await theirs.jobs({ pattern })).toMatchObject([{ tick: pastTick(1), outcome: 'failed' }])
+    expect(await theirs.once(name, { at: pastTick(1), attempts: 2 }, succeed)).toEqual({
+      ran: true,
+      value: 2,
+    })
   })
 
   test("run record: one version finds the lock of the other's overlapping run", async () => {
     const { name, mine, theirs, pattern } = await setUp()
-    const run = await mine.once(name, { at: 1, overlap: true }, () => theirs.jobs({ pattern }))
+    const run = await mine.once(name, { at: pastTick(1), overlap: true }, () => theirs.jobs({ pattern }))
     expect(run).toMatchObject({ value: [{ outcome: 'running' }] })
   })
 }

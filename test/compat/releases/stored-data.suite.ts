@@ -11,6 +11,7 @@ import { releasesSince } from '../../../tools/test/release.mjs'
 import { engineOf, internalsOf, libraryOf, sourceOf, type Library } from './libraries.js'
 import { HELD, LOCKS, MISSING, newName, VERY_LONG_MS, WAITING } from './objects.js'
 import { RedisStore, ServerStore, type Store } from './stores.js'
+import { pastTick } from '../../support/ticks.js'
 
 /** The objects and stored formats that the earlier releases do not have. */
 const ADDED_IN: Readonly<Record<string, readonly string[]>> = {
@@ -105,13 +106,13 @@ function declareTests(
   stored('run record', 'one version lists and repeats the run that failed in the other', async () => {
     const name = newName()
     const reader = await afterClosing(async (writer) => {
-      await writer.once(name, { at: 1 }, () => 0)
-      await expect(writer.once(name, { at: 2 }, fail)).rejects.toThrow('failed')
+      await writer.once(name, { at: pastTick(1) }, () => 0)
+      await expect(writer.once(name, { at: pastTick(2) }, fail)).rejects.toThrow('failed')
     })
     const time = expect.any(Number) as number
     expect(await reader.jobs({ pattern: `${name}*` })).toMatchObject([
       {
-        tick: 2,
+        tick: pastTick(2),
         outcome: 'failed',
         attempt: 1,
         startedAt: time,
@@ -120,7 +121,7 @@ function declareTests(
         process: { host: hostname(), pid: process.pid },
       },
     ])
-    const retry = await reader.once(name, { at: 2, attempts: 2 }, ({ tick }) => tick.attempt)
+    const retry = await reader.once(name, { at: pastTick(2), attempts: 2 }, ({ tick }) => tick.attempt)
     expect(retry).toEqual({ ran: true, value: 2 })
   })
 
@@ -128,13 +129,15 @@ function declareTests(
     stored('tick', 'without a run record, its outcome is unknown and no attempt repeats it', async () => {
       const name = newName()
       const [old, current] = await both()
-      await expect(current.once(name, { at: 1 }, fail)).rejects.toThrow('failed')
-      await expect(old.once(name, { at: 2 }, fail)).rejects.toThrow('failed')
-      for (const at of [1, 2]) {
+      await expect(current.once(name, { at: pastTick(1) }, fail)).rejects.toThrow('failed')
+      await expect(old.once(name, { at: pastTick(2) }, fail)).rejects.toThrow('failed')
+      for (const at of [pastTick(1), pastTick(2)]) {
         const retry = await current.once(name, { at, attempts: 3 }, () => 0)
         expect(retry).toEqual({ ran: false, reason: 'done', outcome: 'unknown' })
       }
-      expect(await current.jobs({ pattern: `${name}*` })).toMatchObject([{ tick: 2, outcome: 'unknown' }])
+      expect(await current.jobs({ pattern: `${name}*` })).toMatchObject([
+        { tick: pastTick(2), outcome: 'unknown' },
+      ])
     })
 
   stored('fenced lock', 'one version reads the token that the other stored before closing', async () => {
@@ -152,9 +155,12 @@ function declareTests(
     'one version skips the tick that the other ran before closing, and runs the next',
     async () => {
       const name = newName()
-      const reader = await afterClosing((writer) => writer.once(name, { at: 1_000 }, () => 0))
-      expect(await reader.once(name, { at: 1_000 }, () => 0)).toEqual({ ran: false, reason: 'done' })
-      expect(await reader.once(name, { at: 2_000 }, () => 0)).toEqual({ ran: true, value: 0 })
+      const reader = await afterClosing((writer) => writer.once(name, { at: pastTick(1_000) }, () => 0))
+      expect(await reader.once(name, { at: pastTick(1_000) }, () => 0)).toEqual({
+        ran: false,
+        reason: 'done',
+      })
+      expect(await reader.once(name, { at: pastTick(2_000) }, () => 0)).toEqual({ ran: true, value: 0 })
     },
   )
 
@@ -173,8 +179,8 @@ function declareTests(
         if (args[0].op === 'tick.claim') await (listed ??= theirs.jobs({ pattern: `${name}*` }))
         return reply
       })
-      await mine.once(name, { at: 1 }, () => 0)
-      expect(await listed).toMatchObject([{ tick: 1, attempt: 1, outcome: 'running' }])
+      await mine.once(name, { at: pastTick(1) }, () => 0)
+      expect(await listed).toMatchObject([{ tick: pastTick(1), attempt: 1, outcome: 'running' }])
     },
   )
 

@@ -103,7 +103,7 @@ test.for([
   ['Sat, 31 Jan 2026 03:00:00 GMT', '2026-01-31T03:00:00.000Z'],
   ['1769828400.1', '2026-01-31T03:00:00.100Z'],
   ['1769828400123', '2026-01-31T03:00:00.123Z'],
-  ['20261229', '1970-08-23T12:07:09.000Z'],
+  ['946684800', '2000-01-01T00:00:00.000Z'],
 ] as const)('parseTime reads %j as %s', ([text, time]) => {
   expect(new Date(parseTime(text)).toJSON()).toBe(time)
 })
@@ -123,6 +123,10 @@ test.for([
   'Sat Jan 31 03:00:00 CST 2026',
 ])('parseTime rejects %j', (text) => {
   expect(() => parseTime(text)).toThrow(/a time with a zone/)
+})
+
+test.for(['20261229', '0', '1999-12-31'])('parseTime rejects %j, which is before the year 2000', (text) => {
+  expect(() => parseTime(text)).toThrow(/2000 or later.*Unix seconds/)
 })
 
 test('a value with one character changed is either read as a valid number or rejected with advice', () => {

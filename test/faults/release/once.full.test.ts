@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { simulateEachTest } from '../../sim/each-test.js'
 import { eventually } from '../../support/eventually.js'
 import { openFixture } from '../support/fixture.js'
+import { pastTick } from '../../support/ticks.js'
 
 simulateEachTest()
 
@@ -11,10 +12,12 @@ const DONE = { ran: false, reason: 'done' }
 test('the tick of a killed process is never repeated, and the next one runs once the lock has expired', async () => {
   await using fixture = await openFixture()
   const holdfast = fixture.holdfast()
-  const runTick = (at: number) => holdfast.once('report', { at }, () => at)
+  const runTick = (n: number) => holdfast.once('report', { at: pastTick(n) }, () => n)
   const dying = fixture.spawn('dying', { lockWatchdogTimeout: 4_000 })
   await new Promise((running) => {
-    void dying.process.run(() => dying.holdfast.once('report', { at: 1 }, () => new Promise(running)))
+    void dying.process.run(() =>
+      dying.holdfast.once('report', { at: pastTick(1) }, () => new Promise(running)),
+    )
   })
   dying.process.kill()
   expect(await Promise.all([runTick(1), runTick(2)])).toEqual([DONE, { ran: false, reason: 'running' }])
@@ -27,11 +30,11 @@ test('the tick of a killed process is never repeated, and the next one runs once
 test('with `attempts`, the tick of a killed process runs again once its lock has expired', async () => {
   await using fixture = await openFixture()
   const holdfast = fixture.holdfast()
-  const retry = () => holdfast.once('report', { at: 1, attempts: 2 }, ({ tick }) => tick.attempt)
+  const retry = () => holdfast.once('report', { at: pastTick(1), attempts: 2 }, ({ tick }) => tick.attempt)
   const dying = fixture.spawn('dying')
   await new Promise((running) => {
     void dying.process.run(() =>
-      dying.holdfast.once('report', { at: 1, leaseTime: 4_000 }, () => new Promise(running)),
+      dying.holdfast.once('report', { at: pastTick(1), leaseTime: 4_000 }, () => new Promise(running)),
     )
   })
   dying.process.kill()

@@ -1,4 +1,4 @@
-/** The warning for an `at` that is in the wrong unit, or never changes. */
+/** The error for an `at` in the wrong unit, and the warning for one that never changes. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ManualClock } from '../../../src/index.js'
 import { inMemory } from '../otel/metrics-collector.js'
@@ -12,24 +12,24 @@ async function setUp(clock = new ManualClock(NOW_MS)) {
   return { holdfast: await inMemory({ clock }), warnings: warn.mock.calls }
 }
 
-test('a tick in seconds runs with a warning', async () => {
-  const { holdfast, warnings } = await setUp()
-  expect(await holdfast.once('report', { at: NOW_MS / 1_000 }, () => 1)).toMatchObject({ ran: true })
-  expect(warnings).toMatchObject([
-    [expect.stringContaining("'report' is 1970-01-22T"), { code: 'HOLDFAST_OLD_TICK' }],
-  ])
-})
-
-test('a tick in seconds warns when it is skipped after a real one', async () => {
-  const { holdfast, warnings } = await setUp()
-  await holdfast.once('report', { at: NOW_MS }, () => 1)
-  expect(await holdfast.once('report', { at: NOW_MS / 1_000 }, () => 1)).toMatchObject({ ran: false })
-  expect(warnings).toHaveLength(1)
-})
+test.for([NOW_MS / 1_000, new Date(NOW_MS / 1_000), Date.UTC(2000, 0) - 1])(
+  'refuses the tick %s, which is before the year 2000, and records nothing',
+  async (at) => {
+    const { holdfast } = await setUp()
+    const run = holdfast.once('report', { at }, () => 1)
+    await expect(run).rejects.toThrow(RangeError)
+    await expect(run).rejects.toThrow(/2000 or later, but is 19.*multiply them by 1000/)
+    expect(await holdfast.jobs()).toEqual([])
+  },
+)
 
 test('warns once each for up to ten jobs', async () => {
-  const { holdfast, warnings } = await setUp()
-  for (let at = 0; at < 40; at++) await holdfast.once(`job ${at >> 1}`, { at }, () => 1)
+  const clock = new ManualClock(NOW_MS)
+  const { holdfast, warnings } = await setUp(clock)
+  for (let day = 0; day < 3; day++) {
+    for (let job = 0; job < 20; job++) await holdfast.once(`job ${job}`, { at: NOW_MS }, () => 1)
+    await clock.advance(DAY_MS)
+  }
   expect(warnings.map(([message]) => /job (\d+)/.exec(String(message))?.[1]).join('')).toBe('0123456789')
 })
 

@@ -8,6 +8,7 @@ import { eventually } from '../../../support/eventually.js'
 import { requirePosix } from '../../../support/requirements.js'
 import { connect, lockFileForTest, openRaw } from './lock-file.js'
 import { bundlePrograms, kill, startProgram } from './programs.js'
+import { pastTick } from '../../../support/ticks.js'
 
 const programOf = bundlePrograms('holder')
 const startHolder = (path: string, kinds: readonly string[]) =>
@@ -87,8 +88,14 @@ describe('when the process of a holder has ended', () => {
     expect(await holdfast.locks().next()).toMatchObject({ done: true })
     expect(await holdfast.permitSemaphore('permits').available()).toBe(2)
     expect((await holdfast.fencedLock('fenced').acquire()).token).toBe(2)
-    expect(await holdfast.once('once', { at: 1_000 }, () => 'again')).toEqual({ ran: false, reason: 'done' })
-    expect(await holdfast.once('once', { at: 2_000 }, () => 'next')).toEqual({ ran: true, value: 'next' })
+    expect(await holdfast.once('once', { at: pastTick(1_000) }, () => 'again')).toEqual({
+      ran: false,
+      reason: 'done',
+    })
+    expect(await holdfast.once('once', { at: pastTick(2_000) }, () => 'next')).toEqual({
+      ran: true,
+      value: 'next',
+    })
   })
 
   test('other readers keep the lock', async () => {

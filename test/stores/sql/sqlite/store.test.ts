@@ -28,6 +28,7 @@ import { requirePosix } from '../../../support/requirements.js'
 import { MetricsCollector } from '../../../unit/otel/metrics-collector.js'
 import { connect, lockFileForTest, openRaw } from './lock-file.js'
 import { collectGarbage } from '../../../support/processor-time.js'
+import { pastTick } from '../../../support/ticks.js'
 
 const NEVER_MS = 600_000
 
@@ -105,7 +106,7 @@ test('commits fencing tokens and ticks with synchronous=FULL, and plain locks wi
   await holdfast.lock('last').acquire()
   expect(levels.splice(0)).toEqual([NORMAL, FULL, NORMAL, FULL, NORMAL])
   // The lock, the run's announcement, the tick and then the run record must be written before the job starts.
-  expect(await holdfast.once('job', { at: 1 }, () => [...levels])).toEqual({
+  expect(await holdfast.once('job', { at: pastTick(1) }, () => [...levels])).toEqual({
     ran: true,
     value: [NORMAL, FULL, FULL, FULL],
   })
