@@ -54,6 +54,7 @@ export {
   ClosedError,
   HoldfastError,
   isHoldfastError,
+  LatchExpiredError,
   LeaseLostError,
   NotHeldError,
   NotInitialisedError,

@@ -31,7 +31,8 @@ export interface CountDownLatch {
   /**
    * Sets the count if the latch is open, and resolves to true if it did. Setting a count of 0 leaves the
    * latch open. The result is false if the latch already has a count, which a crashed process may have left
-   * behind. If `ttl` is given, the count expires after that many milliseconds, which opens the latch.
+   * behind. If `ttl` is given, the count expires after that many milliseconds, and the calls
+   * that are waiting then reject with `LatchExpiredError`.
    *
    * If the call rejects with `outcome: 'unknown'`, retry it. The count may have been set, and is not undone
    * because other processes may rely on it.
@@ -64,6 +65,7 @@ export interface CountDownLatch {
   /**
    * Waits until the latch is open. By default there is no time limit.
    * @throws WaitTimeoutError if `waitTime` (in milliseconds) elapses first
+   * @throws LatchExpiredError if the latch's `ttl` runs out during the wait
    * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
    * @example
    * ```ts
@@ -73,6 +75,7 @@ export interface CountDownLatch {
   wait(options?: WaitOptions): Promise<void>
   /**
    * Resolves to whether the latch is open, or opens within `waitTime` (in milliseconds, by default 0).
+   * @throws LatchExpiredError if the latch's `ttl` runs out during the wait
    * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
    * @example
    * ```ts

@@ -1,3 +1,4 @@
+import { isHoldfastError } from 'holdfast'
 import { withConnection, withInspection } from '../connection.js'
 import { EXIT_CODES, Exit } from '../exit.js'
 import { interruptible } from '../interruptible.js'
@@ -32,19 +33,24 @@ export async function showLatch(name: string, options: OutputOptions): Promise<v
   printCount(name, count, options)
 }
 
-/** Waits until a latch is open. @throws Exit if `-w` expires first */
+/** Waits until a latch is open. @throws Exit if `-w` or the latch expires first */
 export async function waitForLatch(name: string, options: OutputOptions): Promise<void> {
   const deadlineMs = performance.now() + (options.wait ?? Infinity) * 1_000
-  const isOpen = await withInspection(options, async (holdfast) => {
+  const problem = await withInspection(options, async (holdfast) => {
     const latch = holdfast.countDownLatch(name)
     // The count is read only to warn about a missing latch, so a failed read is ignored. The `tryWait` call
     // below keeps waiting through a server outage.
     if (isInteractive() && (await latch.getCount().catch(() => undefined)) === 0) reportMissingLatch(name)
     const waitTime = Math.max(0, deadlineMs - performance.now())
-    return interruptible((signal) => latch.tryWait({ waitTime, signal }))
+    try {
+      return (await interruptible((signal) => latch.tryWait({ waitTime, signal }))) ? undefined : 'has not reached zero'
+    } catch (error) {
+      if (!isHoldfastError(error, 'HOLDFAST_LATCH_EXPIRED')) throw error
+      return 'expired before it reached zero. If its tasks need more time, set it with a longer --ttl'
+    }
   })
-  if (options.json === true) print(formatJson({ name, open: isOpen }))
-  if (!isOpen) throw new Exit(EXIT_CODES.busy, `The latch ${quoted(name)} has not reached zero`)
+  if (options.json === true) print(formatJson({ name, open: problem === undefined }))
+  if (problem !== undefined) throw new Exit(EXIT_CODES.busy, `The latch ${quoted(name)} ${problem}`)
 }
 
 /** Deletes a latch, which releases its waiters. @throws Exit if it does not exist */

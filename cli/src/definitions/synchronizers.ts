@@ -36,7 +36,7 @@ export function addLatch(holdfast: Command): void {
       usage: 'wait <name>',
       description: 'wait until the count is zero',
       example: 'latch wait parts -w 5m',
-      exits: { 0: 'the count is zero, or the latch does not exist', 1: '-w expired first' },
+      exits: { 0: 'the count is zero, or the latch does not exist', 1: '-w or the latch expired first' },
       load: async () => (await import('../commands/latch.js')).waitForLatch,
     }),
   )

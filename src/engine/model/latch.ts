@@ -11,7 +11,6 @@
  * - The wake-up payload is `0` when the latch opens and `1` when it is set, as in Redisson.
  */
 import type {
-  CountReply,
   LatchCancel,
   LatchCancelReply,
   LatchCountDown,
@@ -21,7 +20,7 @@ import type {
   LatchSet,
   SetReply,
 } from '../operations.js'
-import * as counts from './count.js'
+import type { LatchInspectReply } from '../operations/latch.js'
 import {
   countOf,
   withCounter,
@@ -145,9 +144,15 @@ export function remove(
   }
 }
 
-/** Reads the remaining count. */
-export function inspect(storedState: KeyState, _operation: object, nowMs: number): Transition<CountReply> {
-  return counts.inspect(storedState, nowMs)
+/** Reads the remaining count, its TTL and the round. */
+export function inspect(storedState: KeyState, _operation: object, nowMs: number): Transition<LatchInspectReply> {
+  const state = withoutExpired(storedState, nowMs)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
+  const count = countOf(state)
+  const round = state.round?.id
+  if (count === undefined) return withoutWake(state, { outcome: 'missing', round })
+  const ttlMs = state.expiresAtMs === Infinity ? -1 : state.expiresAtMs - nowMs
+  return withoutWake(state, { outcome: 'counted', count, ttlMs, round })
 }
 
 /**

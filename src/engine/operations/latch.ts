@@ -1,6 +1,6 @@
 /** The operations of the count-down latch. It is stored as a counter, and is open if the counter is missing or zero. */
 import type { WrongTypeReply } from './common.js'
-import type { CountReply, AlreadyEndedReply, IdempotentOperation, SetReply } from './semaphore.js'
+import type { AlreadyEndedReply, IdempotentOperation, SetReply } from './semaphore.js'
 
 /** How long the store keeps the last release request of a lock. */
 export const RELEASE_REQUEST_TTL_MS = 300_000
@@ -36,7 +36,7 @@ export type LatchCancel = IdempotentOperation<'latch.cancel'>
 /** Removes the latch, which opens it. */
 export type LatchDelete = IdempotentOperation<'latch.delete'>
 
-/** Reads the latch's remaining count. */
+/** Reads the latch's remaining count, its TTL and its round. */
 export interface LatchInspect {
   readonly op: 'latch.inspect'
   readonly name: string
@@ -70,11 +70,20 @@ export type LatchDeleteReply =
   | AlreadyEndedReply
   | WrongTypeReply
 
+/**
+ * The reply to `latch.inspect`. `ttlMs` is -1 if the count has no TTL, or the user may not read it. `round` is an id that
+ * changes when Holdfast sets, opens or deletes the latch, but not when it expires. The store keeps it only for a while.
+ */
+export type LatchInspectReply =
+  | { readonly outcome: 'counted'; readonly count: number; readonly ttlMs: number; readonly round: string | undefined }
+  | { readonly outcome: 'missing'; readonly round: string | undefined }
+  | WrongTypeReply
+
 /** The reply to each {@link LatchOperation}. */
 export interface LatchReplies {
   'latch.set': SetReply
   'latch.countDown': LatchCountDownReply
   'latch.cancel': LatchCancelReply
   'latch.delete': LatchDeleteReply
-  'latch.inspect': CountReply
+  'latch.inspect': LatchInspectReply
 }

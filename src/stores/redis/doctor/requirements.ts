@@ -131,7 +131,7 @@ export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
     channels: [SEMAPHORE_CHANNEL],
   },
   countDownLatch: {
-    commands: commandList('decr del get hget hincrby hmget hset incr pexpire set'),
+    commands: commandList('decr del get hget hincrby hmget hset incr pexpire pttl set'),
     keys: [REQUEST_RECORD_KEY],
     channels: [{ pattern: 'redisson_countdownlatch__channel__*', forName: latchChannel }],
   },

@@ -2,7 +2,6 @@ import type { Delivery } from '../../../engine/engine.js'
 import type { Handlers, LatchOperation } from '../../../engine/operations.js'
 import { latchChannel, requestKey, latchRoundKey } from '../names.js'
 import * as scripts from '../scripts.js'
-import { toCountReply } from './semaphore.js'
 import type { ScriptRunner } from './script-runner.js'
 
 /** The handlers for count-down latch operations. */
@@ -22,7 +21,11 @@ export const latchHandlers: Handlers<LatchOperation, [ScriptRunner, Delivery], t
   'latch.delete': ({ requestMs, ...target }, runner, delivery) =>
     runner.send(scripts.latchDelete, { ...commonArgs(target, runner), requestMs }, delivery),
   'latch.inspect': ({ name }, runner, delivery) =>
-    runner.send(scripts.latchInspect, { latch: name }, delivery).then(toCountReply),
+    runner.send(scripts.latchInspect, { latch: name, round: latchRoundKey(name) }, delivery).then((reply) => {
+      if (reply.outcome === 'wrongType') return reply
+      const round = reply.round === '' ? undefined : reply.round
+      return reply.outcome === 'counted' ? { ...reply, count: Number(reply.count), round } : { ...reply, round }
+    }),
 }
 
 function commonArgs(

@@ -52,8 +52,8 @@ function toAcquireReply(reply: scripts.SemaphoreAcquireReply | WrongTypeReply): 
   }
 }
 
-/** Converts the count in a semaphore or latch inspection from a string to a number. */
-export function toCountReply(reply: scripts.SemaphoreInspectReply | WrongTypeReply): CountReply {
+/** Converts the count in a semaphore inspection from a string to a number. */
+function toCountReply(reply: scripts.SemaphoreInspectReply | WrongTypeReply): CountReply {
   return reply.outcome === 'counted' ? { outcome: 'counted', count: Number(reply.count) } : reply
 }
 

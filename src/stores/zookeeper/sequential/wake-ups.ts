@@ -63,8 +63,10 @@ export class WakeUpDispatcher {
    */
   notify(topic: Topic): void {
     const anyOwnerKey = toListenerKey({ family: topic.family, name: topic.name })
+    // For a latch, `one` means that it has opened, but a watch also fires when an expired count is removed.
+    const notification = topic.family === 'latch' ? 'all' : 'one'
     for (const key of new Set([toListenerKey(topic), anyOwnerKey]))
-      for (const listener of this.#listeners.get(key)) listener('one')
+      for (const listener of this.#listeners.get(key)) listener(notification)
   }
 
   /** Notifies every listener that the connection was lost or restored. */

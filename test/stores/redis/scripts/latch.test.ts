@@ -52,7 +52,7 @@ const countDown = (request = RECORD_KEY, via?: Raw) =>
   run(scripts.latchCountDown, { ...commonArgs, request }, via)
 const cancel = (request = RECORD_KEY) => run(scripts.latchCancel, { ...commonArgs, request })
 const remove = (via?: Raw, request = RECORD_KEY) => run(scripts.latchDelete, { ...commonArgs, request }, via)
-const inspect = () => run(scripts.latchInspect, { latch: LATCH })
+const inspect = () => run(scripts.latchInspect, { latch: LATCH, round: ROUND })
 
 const seed = (value: number | string) => connection.command('SET', LATCH, String(value))
 const published = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]

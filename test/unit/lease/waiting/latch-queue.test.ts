@@ -264,3 +264,59 @@ describe('a latch during an outage', () => {
     await expect(fixture.latch().tryWait()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })
 })
+
+describe('a latch with a TTL', () => {
+  const TTL_MS = 60_000
+  const EXPIRED = { code: 'HOLDFAST_LATCH_EXPIRED' }
+
+  /** Starts a wait, and stops 100 ms before the expiry. The waiter's later reads reach the store `delayMs` late. */
+  async function nearExpiry(delayMs: number, options?: HoldfastOptions) {
+    const fixture = setUp(options)
+    const other = otherProcessLatch(fixture)
+    await other.trySetCount(1, { ttl: TTL_MS })
+    const outcome = fixture.latch().wait().then(() => 'open', (error: unknown) => error)
+    await fixture.clock.advance(TTL_MS - 100)
+    fixture.engine.intercept = async (_, run) => {
+      await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, delayMs, true))
+      return run()
+    }
+    const end = async () => {
+      await fixture.clock.advance(10_000)
+      return outcome
+    }
+    return { ...fixture, other, end }
+  }
+
+  it.for([0, 500])('rejects at the expiry, if reads take %i ms', async (delayMs) => {
+    const { end, polls, runtime } = await nearExpiry(delayMs)
+    expect(await end()).toMatchObject(EXPIRED)
+    expect(polls()).toBeLessThan(TTL_MS / 5_000 + 12)
+    expect(runtime.stats()).toEqual(IDLE)
+  })
+
+  it.for(['countDown', 'delete'] as const)('opens after %s(), even if no message and no read comes in time', async (method) => {
+    const { other, end } = await nearExpiry(500, { subscriber: 'off' })
+    await other[method]()
+    expect(await end()).toBe('open')
+  })
+
+  it('opens if the count disappears before its expiry, without a message or a round', async () => {
+    const fixture = await nearExpiry(0)
+    setCountSilently(fixture, undefined)
+    expect(await fixture.end()).toBe('open')
+  })
+
+  it('opens if only a message tells of the finish, as from Redisson', async () => {
+    const fixture = await nearExpiry(500)
+    const { round } = fixture.store.read('x')
+    await fixture.other.countDown()
+    fixture.store.write('x', { ...fixture.store.read('x'), round })
+    expect(await fixture.end()).toBe('open')
+  })
+
+  it('opens if the waiter looks too late to know', async () => {
+    const fixture = await nearExpiry(2_000)
+    setCountSilently(fixture, undefined)
+    expect(await fixture.end()).toBe('open')
+  })
+})
