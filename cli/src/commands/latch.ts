@@ -43,7 +43,9 @@ export async function waitForLatch(name: string, options: OutputOptions): Promis
     if (isInteractive() && (await latch.getCount().catch(() => undefined)) === 0) reportMissingLatch(name)
     const waitTime = Math.max(0, deadlineMs - performance.now())
     try {
-      return (await interruptible((signal) => latch.tryWait({ waitTime, signal }))) ? undefined : 'has not reached zero'
+      return (await interruptible((signal) => latch.tryWait({ waitTime, signal })))
+        ? undefined
+        : 'has not reached zero'
     } catch (error) {
       if (!isHoldfastError(error, 'HOLDFAST_LATCH_EXPIRED')) throw error
       return 'expired before it reached zero. If its tasks need more time, set it with a longer --ttl'

@@ -145,7 +145,11 @@ export function remove(
 }
 
 /** Reads the remaining count, its TTL and the round. */
-export function inspect(storedState: KeyState, _operation: object, nowMs: number): Transition<LatchInspectReply> {
+export function inspect(
+  storedState: KeyState,
+  _operation: object,
+  nowMs: number,
+): Transition<LatchInspectReply> {
   const state = withoutExpired(storedState, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state)

@@ -75,7 +75,12 @@ export type LatchDeleteReply =
  * changes when Holdfast sets, opens or deletes the latch, but not when it expires. The store keeps it only for a while.
  */
 export type LatchInspectReply =
-  | { readonly outcome: 'counted'; readonly count: number; readonly ttlMs: number; readonly round: string | undefined }
+  | {
+      readonly outcome: 'counted'
+      readonly count: number
+      readonly ttlMs: number
+      readonly round: string | undefined
+    }
   | { readonly outcome: 'missing'; readonly round: string | undefined }
   | WrongTypeReply
 

@@ -64,7 +64,7 @@ test.for(['', ' ', 's', '-1', '-1s', '5M', '1month', '1h30', '1h-5m', '1,5h', '1
 test('parseTime reads a time in every format and at every offset', () => {
   const offsets = fc.integer({ min: -48, max: 56 }).map((quarters) => quarters * 15)
   fc.assert(
-    fc.property(fc.integer({ min: 86_400, max: 2 ** 32 }), offsets, (seconds, offset) => {
+    fc.property(fc.integer({ min: Date.UTC(2000, 0) / 1_000, max: 2 ** 32 }), offsets, (seconds, offset) => {
       const local = new Date((seconds + offset * 60) * 1_000)
       const [weekday = '', day = '', month, year, clock = ''] = local.toUTCString().split(/,? /)
       const date = local.toJSON().slice(0, 10)

@@ -16,6 +16,7 @@ import {
 } from '../../support/intercepting-engine.js'
 import { interceptOnce, replyWith } from '../../support/interceptors.js'
 import { inMemory, MetricsCollector } from '../otel/metrics-collector.js'
+import { pastTick } from '../../support/ticks.js'
 
 const job = (): string => 'sent'
 const RAN = { ran: true, value: 'sent' }
@@ -75,8 +76,10 @@ test.for([
 
 test('a call without a job does not use up the tick', async () => {
   const holdfast = await inMemory()
-  await expect(holdfast.once('x', { at: 1 }, 'job' as never)).rejects.toThrow(/The job must be a function/)
-  expect(await holdfast.once('x', { at: 1 }, job)).toMatchObject({ ran: true })
+  await expect(holdfast.once('x', { at: pastTick(1) }, 'job' as never)).rejects.toThrow(
+    /The job must be a function/,
+  )
+  expect(await holdfast.once('x', { at: pastTick(1) }, job)).toMatchObject({ ran: true })
 })
 
 test('the cron coordinator rejects invalid options, and keys that node-cron does not make', async () => {
@@ -121,9 +124,11 @@ test('renews the lock of a job that outlasts `defaults.leaseTime`, so that the n
 test('close() waits for a running job, and refuses new ticks', async () => {
   const holdfast = await inMemory()
   let closing: Promise<void> | undefined
-  const run = await holdfast.once('x', { at: 1 }, async ({ signal }) => {
+  const run = await holdfast.once('x', { at: pastTick(1) }, async ({ signal }) => {
     closing = holdfast.close()
-    await expect(holdfast.once('x', { at: 1 }, job)).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+    await expect(holdfast.once('x', { at: pastTick(1) }, job)).rejects.toMatchObject({
+      code: 'HOLDFAST_CLOSED',
+    })
     return signal.aborted
   })
   expect(run).toEqual({ ran: true, value: false })
@@ -366,7 +371,7 @@ test('jobs() leaves out the key prefix and the jobs of other prefixes, and honou
   const address = `memory:${crypto.randomUUID()}`
   await using ours = await connect(address, { keyPrefix: 'a*:', identity: false })
   await using theirs = await connect(address, { keyPrefix: 'ab:' })
-  await Promise.all([ours.once('x', { at: 1 }, job), theirs.once('y', { at: 1 }, job)])
+  await Promise.all([ours.once('x', { at: pastTick(1) }, job), theirs.once('y', { at: pastTick(1) }, job)])
   expect(await ours.jobs()).toMatchObject([{ name: 'x', process: undefined }])
   await expect(ours.jobs({ pattern: '[' })).rejects.toThrow('must be a glob pattern')
 })
@@ -374,9 +379,9 @@ test('jobs() leaves out the key prefix and the jobs of other prefixes, and honou
 test('`holdfast.job.ticks` counts calls by outcome, and starts each outcome at 0', async () => {
   const collector = new MetricsCollector()
   const holdfast = await inMemory()
-  await holdfast.once('x', { at: 1 }, () => holdfast.once('x', { at: 2 }, job))
-  await holdfast.once('x', { at: 1 }, job)
-  await holdfast.once('x', { at: 0 }, job)
+  await holdfast.once('x', { at: pastTick(1) }, () => holdfast.once('x', { at: pastTick(2) }, job))
+  await holdfast.once('x', { at: pastTick(1) }, job)
+  await holdfast.once('x', { at: pastTick(0) }, job)
   const series = await collector.series('holdfast.job.ticks')
   const counts = Object.fromEntries(
     series.map(({ attributes, value }) => [String(attributes['holdfast.outcome']), value]),
@@ -386,11 +391,14 @@ test('`holdfast.job.ticks` counts calls by outcome, and starts each outcome at 0
 
 test('markUnknown() records a run that returns as unknown, and its tick is not repeated', async () => {
   const holdfast = await inMemory()
-  await holdfast.once('x', { at: 1 }, (lease) => {
+  await holdfast.once('x', { at: pastTick(1) }, (lease) => {
     lease.markUnknown()
   })
   expect(await holdfast.jobs()).toMatchObject([{ outcome: 'unknown', lastSuccessAt: undefined }])
-  expect(await holdfast.once('x', { at: 1, attempts: 3 }, job)).toEqual({ ...DONE, outcome: 'unknown' })
+  expect(await holdfast.once('x', { at: pastTick(1), attempts: 3 }, job)).toEqual({
+    ...DONE,
+    outcome: 'unknown',
+  })
 })
 
 test.for([

@@ -24,7 +24,9 @@ export const latchHandlers: Handlers<LatchOperation, [ScriptRunner, Delivery], t
     runner.send(scripts.latchInspect, { latch: name, round: latchRoundKey(name) }, delivery).then((reply) => {
       if (reply.outcome === 'wrongType') return reply
       const round = reply.round === '' ? undefined : reply.round
-      return reply.outcome === 'counted' ? { ...reply, count: Number(reply.count), round } : { ...reply, round }
+      return reply.outcome === 'counted'
+        ? { ...reply, count: Number(reply.count), round }
+        : { ...reply, round }
     }),
 }
 

@@ -274,7 +274,13 @@ describe('a latch with a TTL', () => {
     const fixture = setUp(options)
     const other = otherProcessLatch(fixture)
     await other.trySetCount(1, { ttl: TTL_MS })
-    const outcome = fixture.latch().wait().then(() => 'open', (error: unknown) => error)
+    const outcome = fixture
+      .latch()
+      .wait()
+      .then(
+        () => 'open',
+        (error: unknown) => error,
+      )
     await fixture.clock.advance(TTL_MS - 100)
     fixture.engine.intercept = async (_, run) => {
       await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, delayMs, true))
@@ -294,11 +300,14 @@ describe('a latch with a TTL', () => {
     expect(runtime.stats()).toEqual(IDLE)
   })
 
-  it.for(['countDown', 'delete'] as const)('opens after %s(), even if no message and no read comes in time', async (method) => {
-    const { other, end } = await nearExpiry(500, { subscriber: 'off' })
-    await other[method]()
-    expect(await end()).toBe('open')
-  })
+  it.for(['countDown', 'delete'] as const)(
+    'opens after %s(), even if no message and no read comes in time',
+    async (method) => {
+      const { other, end } = await nearExpiry(500, { subscriber: 'off' })
+      await other[method]()
+      expect(await end()).toBe('open')
+    },
+  )
 
   it('opens if the count disappears before its expiry, without a message or a round', async () => {
     const fixture = await nearExpiry(0)
