@@ -12,7 +12,7 @@ const account = guard.value('example:account:42')
 
 /** Adds to the balance while holding the lock, and stalls for `stallMs` between the read and the write. */
 async function addToBalance(worker: string, amount: number, stallMs: number): Promise<boolean> {
-  const holdfast = createHoldfast(redis, { fencingTokens: 'clock' })
+  const holdfast = createHoldfast(redis)
   // A fixed `leaseTime` is not renewed, which simulates a stalled process missing its renewals.
   const lease = await holdfast.fencedLock('lock:example:account:42').acquire({ leaseTime: 500 })
   try {
@@ -33,7 +33,7 @@ async function addToBalance(worker: string, amount: number, stallMs: number): Pr
   }
 }
 
-const reader = createHoldfast(redis, { fencingTokens: 'clock' })
+const reader = createHoldfast(redis)
 try {
   const stalledUpdate = addToBalance('worker A', 10, 1_500)
   await sleep(100)

@@ -16,7 +16,7 @@ export interface FaultContext {
   readonly specs: readonly LockSpec[]
   /** The ports of the servers that red locks use, if the run has red locks. */
   readonly members: readonly number[]
-  /** Whether the workers set `fencingTokens: 'clock'`, so that lost counters need no repair. */
+  /** Whether the workers use clock tokens, so that lost counters need no repair. */
   readonly clockTokens?: boolean
   readonly workers: readonly WorkerSlot[]
   readonly random: Random

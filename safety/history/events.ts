@@ -320,7 +320,7 @@ export interface RunConfig {
   readonly releasesOnExit?: boolean | undefined
   /** Whether processes that wait for an exclusive lock take turns through a waitlist. @defaultValue false */
   readonly hasWaitlists?: boolean | undefined
-  /** Whether the workers set `fencingTokens: 'clock'`. @defaultValue false */
+  /** Whether the workers use clock tokens. @defaultValue false */
   readonly clockTokens?: boolean | undefined
   /** All locks of the run, including the members of multi-locks. */
   readonly locks: readonly LockSpec[]

@@ -97,8 +97,8 @@ function coordinatorOptionsOf({ topology, acks }: Deployment, options: RunOption
     spread: topology === 'cluster',
     mutexes: !excludedKinds.includes('mutex'),
   })
-  // Only the faults of Redis lose counters. The other deployments test the library's default.
-  const tokens = options.tokens ?? (speaksRedis(topology) && acks !== 'all' ? 'clock' : 'counter')
+  // One deployment tests counter tokens, and the others the library's default.
+  const tokens = options.tokens ?? (speaksRedis(topology) && acks === 'all' ? 'counter' : 'clock')
   return {
     topology,
     acks,

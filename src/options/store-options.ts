@@ -31,14 +31,7 @@ const INAPPLICABLE_OPTIONS: Readonly<
 }
 
 /** Rejects options that would have no effect on this kind of store. @throws TypeError */
-export function rejectInapplicableOptions(
-  { explicitKeys, fencingTokens }: ResolvedHoldfastOptions,
-  store: StoreKind,
-): void {
-  if (store === 'zookeeper' && fencingTokens === 'clock')
-    throw new TypeError(
-      "fencingTokens: 'clock' is not supported on ZooKeeper, whose tokens are transaction ids that already survive a failover. Leave the option out",
-    )
+export function rejectInapplicableOptions({ explicitKeys }: ResolvedHoldfastOptions, store: StoreKind): void {
   for (const { keys, reason } of INAPPLICABLE_OPTIONS[store]) {
     const inapplicableKey = keys.find((key) => explicitKeys.has(key))
     if (inapplicableKey !== undefined) throw new TypeError(`${inapplicableKey} ${reason}`)

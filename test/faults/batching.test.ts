@@ -285,7 +285,7 @@ test('a fair acquire that is aborted while it waits behind an unanswered batch t
 test('aborting one acquire before its batch is sent does not affect the leases or tokens of the other acquires', async () => {
   await using fixture = await openFixture()
   await loadScripts(fixture)
-  const holdfast = fixture.holdfast()
+  const holdfast = fixture.holdfast({ fencingTokens: 'counter' })
   const leaseTime = 1_000
   // A lease wrongly timed from 0 would have expired by now.
   await eventually(() => performance.now() > 2 * leaseTime, 'the process is older than the leases')

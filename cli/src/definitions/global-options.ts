@@ -28,7 +28,7 @@ export function addGlobalOptions(holdfast: Command): void {
     .addOption(new Option('--prefix <text>', 'prefix for lock names').env('HOLDFAST_PREFIX'))
     .addOption(new Option('--table <name>', 'SQL lock table, as name or schema.name').env('HOLDFAST_TABLE'))
     .addOption(
-      new Option('--fencing-tokens <source>', 'with clock, tokens keep rising if the store loses data')
+      new Option('--fencing-tokens <source>', 'clock (the default) survives data loss; counter does not')
         .choices(TOKEN_SOURCES)
         .argParser(parseTokenSource)
         .env('HOLDFAST_FENCING_TOKENS'),
@@ -88,7 +88,7 @@ function cleanIfFrom(variable: string, text: string): string | undefined {
 }
 
 function parseTokenSource(text: string): string {
-  return checkChoice(cleanIfFrom('HOLDFAST_FENCING_TOKENS', text) ?? 'counter', TOKEN_SOURCES)
+  return checkChoice(cleanIfFrom('HOLDFAST_FENCING_TOKENS', text) ?? 'clock', TOKEN_SOURCES)
 }
 
 function parseAcks(text: string): string | number {

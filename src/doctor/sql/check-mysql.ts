@@ -160,8 +160,7 @@ function checkSemiSyncFallback(
   return [
     finding('note', 'replication-fallback', {
       what: `Semi-synchronous replication stops waiting for replicas ${fallbackTimeText}.`,
-      consequence:
-        'once the server stops waiting for replicas, a failover can lose locks and reuse fencing tokens.',
+      consequence: 'once the server stops waiting for replicas, a failover can lose locks.',
       remedy: `set ${prefix}_timeout longer than any expected outage, and ${prefix}_${waitSuffix} = ON. Every application's writes then stop while no replica answers.`,
     }),
   ]

@@ -51,8 +51,9 @@ export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readon
     isInMemory &&
       finding('note', 'no-persistence', {
         what: 'The lock file is in memory (tmpfs).',
-        consequence: 'after a reboot, fencing counters start again from 1.',
-        remedy: `if you use fenced locks, set fencingTokens: 'clock' or put the file on a disk. ${MOVE_ADVICE}`,
+        consequence:
+          'a reboot erases the ticks of jobs, the counts of semaphores and latches, and counter tokens.',
+        remedy: `if you need any of these, put the file on a disk. ${MOVE_ADVICE}`,
       }),
     facts.lacksReleaseOnExit === true &&
       finding('note', 'no-release-on-exit', {

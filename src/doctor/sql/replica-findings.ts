@@ -20,6 +20,6 @@ export function asyncReplicationFinding(
     what: `There ${count === 1 ? 'is one replica' : `are ${String(count)} replicas`}, and ${what}.`,
     consequence:
       'a promoted replica may lack the latest grants, so locks that are still held can be granted again.',
-    remedy: `${remedy}. Every application's commits then wait for a replica, so run two. Or protect data in this database with lease.confirm(). Fencing protects only data that does not fail over with the lock, and needs fencingTokens: 'clock'.`,
+    remedy: `${remedy}. Every application's commits then wait for a replica, so run two. Or protect data in this database with lease.confirm(). Fencing protects only data that does not fail over with the lock.`,
   })
 }

@@ -11,7 +11,7 @@ const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)
 const TOKEN = 'redisson_lock_token:{n}'
 const tokenKey = (token: number) => ({ [TOKEN]: text(token, 'none') })
 const released = [{ channel: 'redisson_lock__channel:{n}', payload: '0' }]
-const ours = async () => (await openHoldfast(fixture)).fencedLock('n')
+const ours = async () => (await openHoldfast(fixture, { fencingTokens: 'counter' })).fencedLock('n')
 const peer = (owner = A) => new PeerFencedLock(fixture.raw, 'n', owner)
 
 describe('a fenced lock on Redis', () => {
@@ -69,6 +69,14 @@ describe('a fenced lock shared with Redisson', () => {
     await peer(B).unlock('2')
     await peer(B).unlock('3')
     expect((await lock.acquire()).token).toBe(5)
+  })
+
+  test('keeps tokens rising by default, even after Redisson deletes the counter', async () => {
+    const lock = (await openHoldfast(fixture)).fencedLock('n')
+    const first = await lock.using(({ token }) => token)
+    expect(await peer().acquireWithToken()).toEqual([-1, first + 1])
+    await peer().delete()
+    expect(await lock.using(({ token }) => token)).toBeGreaterThan(first + 1)
   })
 
   test('is busy while Redisson holds it without a TTL', async () => {

@@ -61,6 +61,9 @@ const KINDS: readonly Kind[] = [
   },
 ]
 
+/** Redisson's tokens only count. */
+const COUNTING = { fencingTokens: 'counter' } as const
+
 const NAMES = [
   'n',
   '{a}b',
@@ -82,7 +85,7 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   test.each(reentrant ? NAMES : ['n'])(
     'uses the same keys and channel as Redisson for the name %s',
     async (name) => {
-      const lock = create(await openHoldfast(fixture), name)
+      const lock = create(await openHoldfast(fixture, COUNTING), name)
       const taken = await act(() => lock.acquire({ leaseTime: 20_000 }))
       const { owner } = taken.reply
       expect(taken).toMatchObject({
@@ -104,13 +107,13 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   )
 
   test('formats the owner ID as a UUID, a colon and a number', async () => {
-    const { owner } = await create(await openHoldfast(fixture), 'n').acquire({ leaseTime: LONG_MS })
+    const { owner } = await create(await openHoldfast(fixture, COUNTING), 'n').acquire({ leaseTime: LONG_MS })
     expect(owner).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}:[1-9][0-9]*$/)
   })
 
   if (reentrant)
     test('counts a re-entry, keeps the longer TTL, and publishes nothing before the final release', async () => {
-      const lock = create(await openHoldfast(fixture), 'n')
+      const lock = create(await openHoldfast(fixture, COUNTING), 'n')
       const outer = await lock.acquire({ leaseTime: 20_000 })
       const { owner } = outer
       const nested = await act(() => lock.acquire({ within: outer, leaseTime: 40_000 }))
@@ -126,7 +129,7 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
     })
 
   test('cannot be acquired or unlocked by a Redisson client while Holdfast holds it, and reports its remaining TTL to that client', async () => {
-    const lease = await create(await openHoldfast(fixture), 'n').acquire({ leaseTime: 20_000 })
+    const lease = await create(await openHoldfast(fixture, COUNTING), 'n').acquire({ leaseTime: 20_000 })
     const before = (await act(() => Promise.resolve())).keys
     const peer = new Peer(fixture.raw, 'n', A)
     expect(await peer.tryAcquire(60_000)).toSatisfy((ms: number) => ms > 0 && ms <= 20_000)
@@ -141,12 +144,12 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
 
   test('is granted when the lease of a crashed Redisson holder expires', async () => {
     await new Peer(fixture.raw, 'n', A).tryAcquire(500)
-    const lease = await create(await openHoldfast(fixture), 'n').acquire({ pollInterval: LONG_MS })
+    const lease = await create(await openHoldfast(fixture, COUNTING), 'n').acquire({ pollInterval: LONG_MS })
     expect(lease.held).toBe(true)
   })
 
   test('stays busy until the key is deleted if a Redisson hold has no TTL', async () => {
-    const lock = create(await openHoldfast(fixture), 'n')
+    const lock = create(await openHoldfast(fixture, COUNTING), 'n')
     await new Peer(fixture.raw, 'n', A).tryAcquire()
     await fixture.raw.command('PERSIST', 'n')
     expect(await lock.tryAcquire()).toBeNull()
@@ -172,7 +175,10 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
   })
 
   test(`never lets Holdfast and Redisson clients hold the ${title} at the same time`, async () => {
-    const locks = [create(await openHoldfast(fixture), 'n'), create(await openHoldfast(fixture), 'n')]
+    const locks = [
+      create(await openHoldfast(fixture, COUNTING), 'n'),
+      create(await openHoldfast(fixture, COUNTING), 'n'),
+    ]
     let [inside, maxInside] = [0, 0]
     const visit = async () => {
       inside += 1
@@ -203,7 +209,7 @@ describe.each(KINDS)('$title shared with Redisson', (kind) => {
 test.each(['1', '7', '-3', '', 'no number', '\u0000\u00ff'])(
   'a waiter still gets the lock after receiving the unexpected message %j',
   async (payload) => {
-    const lock = (await openHoldfast(fixture)).lock('n')
+    const lock = (await openHoldfast(fixture, COUNTING)).lock('n')
     const peer = new PeerLock(fixture.raw, 'n', A)
     await peer.tryAcquire(LONG_MS)
     const waiting = lock.acquire({ pollInterval: LONG_MS })
@@ -216,7 +222,7 @@ test.each(['1', '7', '-3', '', 'no number', '\u0000\u00ff'])(
 
 function testReleaseMessages({ Peer, create }: Kind): void {
   test("Redisson's unlock wakes one Holdfast waiter long before the lease would expire", async () => {
-    const lock = create(await openHoldfast(fixture), 'n')
+    const lock = create(await openHoldfast(fixture, COUNTING), 'n')
     const peer = new Peer(fixture.raw, 'n', A)
     await peer.tryAcquire(LONG_MS)
     const leases: Lease[] = []
@@ -235,7 +241,7 @@ function testReleaseMessages({ Peer, create }: Kind): void {
   })
 
   test('a lock publishes one message on release, and none on acquire or on a repeated release', async () => {
-    const lock = create(await openHoldfast(fixture), 'n')
+    const lock = create(await openHoldfast(fixture, COUNTING), 'n')
     const subscription = await fixture.raw.subscribe(prefixed('redisson_lock__channel', 'n'))
     const lease = await lock.acquire()
     expect(await subscription.take()).toEqual([])
@@ -247,7 +253,7 @@ function testReleaseMessages({ Peer, create }: Kind): void {
   })
 
   test('a waiter gets the lock at its next poll if the release message is lost', async () => {
-    const lock = create(await openHoldfast(fixture), 'n')
+    const lock = create(await openHoldfast(fixture, COUNTING), 'n')
     const wakeups = collectEvents('holdfast:wakeup', 'n')
     await new Peer(fixture.raw, 'n', A).tryAcquire(LONG_MS)
     const waiting = lock.acquire({ pollInterval: 100 })

@@ -24,36 +24,37 @@ export function fencedSuite(fixture: RedissonFixture): void {
       expect(await node.tryAcquire()).toBeNull()
       await java.unlock()
       const lease = await node.acquire({ leaseTime: 60_000 })
-      expect(lease.token).toBe(2)
-      expect(await java.getToken()).toBe(2)
+      expect(lease.token).toBeGreaterThan(1e15)
+      expect(await java.getToken()).toBe(lease.token)
       await lease.release()
-      expect(await java.tryLockAndGetToken(0, 60_000)).toBe(3)
-      expect(await node.token()).toBe(3)
+      expect(await java.tryLockAndGetToken(0, 60_000)).toBe(lease.token + 1)
+      expect(await node.token()).toBe(lease.token + 1)
     })
 
     fixture.test(
       "keep increasing after expiry, a forced release from either side, and Java's plain lock()",
       async (scope) => {
         const { java, node } = await fenced(scope)
-        await node.acquire({ leaseTime: 60_000 })
+        const { token } = await node.acquire({ leaseTime: 60_000 })
         await java.forceUnlock()
-        expect(await java.lockAndGetToken()).toBe(2)
+        expect(await java.lockAndGetToken()).toBe(token + 1)
         await node.forceRelease()
         // Use another thread, because Java keeps renewing for a thread that has not noticed its loss.
         await new JavaLock(scope.thread('other'), FENCED.reference(scope.name)).lock(300)
+        expect(await node.token()).toBe(token + 2)
         const lease = await node.acquire({ leaseTime: 60_000 })
-        expect(lease.token).toBe(4)
+        expect(lease.token).toBeGreaterThan(token + 2)
       },
     )
 
-    fixture.test('continue in Java from a clock token', async (scope) => {
+    fixture.test("are consecutive with fencingTokens: 'counter'", async (scope) => {
       const { java } = await fenced(scope)
-      const node = (await scope.holdfast({ fencingTokens: 'clock' })).fencedLock(scope.name)
+      const node = (await scope.holdfast({ fencingTokens: 'counter' })).fencedLock(scope.name)
       const first = await node.using(({ token }) => token)
-      expect(first).toBeGreaterThan(1e15)
-      expect(await java.lockAndGetToken()).toBe(first + 1)
+      expect(first).toBe(1)
+      expect(await java.lockAndGetToken()).toBe(2)
       await java.unlock()
-      expect(await node.using(({ token }) => token)).toBeGreaterThan(first + 1)
+      expect(await node.using(({ token }) => token)).toBe(3)
     })
 
     fixture.test('strictly increase in order of acquisition under contention', async (scope) => {

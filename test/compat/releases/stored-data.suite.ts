@@ -210,8 +210,10 @@ function declareTests(
         ticket = await (await writer.fencedLock(name).acquire()).detach(HELD)
       })
       expect(await reader.fencedLock(name).holder()).toMatchObject({ detached: true })
+      const lastToken = await reader.fencedLock(name).token()
       const adopted = await reader.adopt(ticket)
-      expect(adopted).toMatchObject({ held: true, token: 2 })
+      expect([adopted?.held, lastToken > 0]).toEqual([true, true])
+      expect(adopted?.token).toBeGreaterThan(lastToken)
       expect(await (await store.holdfast(first)).adopt(ticket)).toBeNull()
       expect(await adopted?.release()).toBe('released')
     },

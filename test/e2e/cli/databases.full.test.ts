@@ -33,5 +33,7 @@ test('on PostgreSQL, `holdfast run` creates the schema of --table, and commands 
 
 test('on PostgreSQL, `holdfast elect` gives each new leader a higher fencing token', async () => {
   const lead = () => type('elect', 'lead', '-c', 'echo "$HOLDFAST_TOKEN"')
-  expect([(await lead()).out, (await lead()).out]).toEqual(['1\n', '2\n'])
+  const first = Number((await lead()).out)
+  expect(first).toBeGreaterThan(1e15)
+  expect(Number((await lead()).out)).toBeGreaterThan(first)
 })

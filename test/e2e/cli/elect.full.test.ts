@@ -11,6 +11,7 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
+const COUNTING = ['--fencing-tokens', 'counter']
 const LEADS = /term (\d+)/
 
 function candidates(name: string, lease: string): readonly RunningProcess[] {
@@ -49,8 +50,9 @@ test.for([
       leader.kill(signal)
       await leader.ended
     }
-    expect(led.map(({ out }) => Number(LEADS.exec(out)?.[1]))).toEqual([1, 2, 3])
-    await observer.waitForOutput('"token":3')
+    const tokens = led.map(({ out }) => Number(LEADS.exec(out)?.[1]))
+    expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
+    await observer.waitForOutput(`"token":${String(tokens.at(-1))}`)
     observer.kill('SIGTERM')
     expect(await observer.ended).toMatchObject({ code: 143 })
   },
@@ -59,7 +61,18 @@ test.for([
 test('a leader that loses its term campaigns again and restarts its command', async () => {
   const script =
     'trap "exit 0" TERM; trap "echo reloaded" HUP; echo "term $HOLDFAST_TOKEN"; [ "$HOLDFAST_TOKEN" = 2 ] && exit 4; while :; do sleep 0.05; done'
-  const leader = startHoldfast(server.url, 'elect', 'again', '--lease', '3', '--', 'sh', '-c', script)
+  const leader = startHoldfast(
+    server.url,
+    'elect',
+    'again',
+    ...COUNTING,
+    '--lease',
+    '3',
+    '--',
+    'sh',
+    '-c',
+    script,
+  )
   // The log on stderr names the term before the command has set its traps.
   await eventually(() => leader.out.includes('term 1'), 'the command runs')
   // SIGHUP means reload, so the leader must keep running.
@@ -100,7 +113,17 @@ test('a leader that receives SIGTERM while losing its term does not campaign aga
   const script =
     'n=0; trap "n=\\$((n + 1)); echo asked \\$n; [ \\$n = 2 ] && exit 0" TERM; echo "term $HOLDFAST_TOKEN"; while :; do sleep 0.05; done'
   const lease = ['--lease', '12', '--grace', '5'] as const
-  const leader = startHoldfast(server.url, 'elect', 'leaving', ...lease, '--', 'sh', '-c', script)
+  const leader = startHoldfast(
+    server.url,
+    'elect',
+    'leaving',
+    ...COUNTING,
+    ...lease,
+    '--',
+    'sh',
+    '-c',
+    script,
+  )
   await leader.waitForOutput('term 1')
   expect(await startHoldfast(server.url, 'free', '--yes', 'leaving').ended).toMatchObject({ code: 0 })
   await leader.waitForOutput('asked 1')

@@ -25,7 +25,8 @@ describe('holdfast run', () => {
       await run('told', '--fenced', '-c', 'echo $HOLDFAST_TOKEN'),
       await run('told', '--fenced', '-c', 'echo $HOLDFAST_TOKEN'),
     ]
-    expect(tokens.map((answer) => answer.out)).toEqual(['1\n', '2\n'])
+    expect(tokens[0]?.out).toMatch(/^\d{16}\n$/)
+    expect(Number(tokens[1]?.out)).toBeGreaterThan(Number(tokens[0]?.out))
     const inner = `"${process.execPath}" "${PROGRAM}" run inner -c 'echo "\${HOLDFAST_TOKEN-none}"'`
     expect(await run('outer', '--fenced', '-c', inner)).toMatchObject({ out: 'none\n' })
   })

@@ -202,25 +202,21 @@ test.for([`--ulr=${ADDRESS}`, ADDRESS])('the usage error for %s hides the passwo
   expect(err).not.toContain(SECRET)
 })
 
-test('--fencing-tokens and HOLDFAST_FENCING_TOKENS select clock tokens, which ZooKeeper refuses', async () => {
-  const env = { HOLDFAST_URL: server.url, HOLDFAST_FENCING_TOKENS: 'clock' }
+test('--fencing-tokens and HOLDFAST_FENCING_TOKENS select counter tokens', async () => {
+  const env = { HOLDFAST_URL: server.url, HOLDFAST_FENCING_TOKENS: 'counter' }
   const echo = ['-c', 'echo $HOLDFAST_TOKEN']
   const fenced = await withEnv(
     { HOLDFAST_URL: server.url },
     'run',
-    'timed',
+    'counted',
     '--fenced',
     '--fencing-tokens',
-    'clock',
+    'counter',
     ...echo,
   )
-  const elected = await withEnv(env, 'elect', 'timed leader', ...echo)
-  expect(fenced.out + elected.out).toMatch(/^\d{16}\n\d{16}\n$/)
+  const elected = await withEnv(env, 'elect', 'counted leader', ...echo)
+  expect(fenced.out + elected.out).toBe('1\n1\n')
   expect(await withEnv({ ...env, HOLDFAST_FENCING_TOKENS: 'time' }, 'ls')).toMatchObject({ code: 64 })
-  // The refusal precedes any connection.
-  const refused = await withEnv({ ...env, HOLDFAST_URL: `zookeeper://127.0.0.1:${server.port}/locks` }, 'ls')
-  expect(refused.code).toBe(64)
-  expect(refused.err).toContain('not supported on ZooKeeper, whose tokens')
 })
 
 test('--acks, --renewals and their variables set the replication option', async () => {
@@ -251,7 +247,7 @@ test.for([
   })
 })
 
-test('an empty --fencing-tokens is refused, because a script may have meant clock', async () => {
+test('an empty --fencing-tokens is refused, because a script may have meant counter', async () => {
   const { code, err } = await withEnv({}, 'run', 'x', '--fencing-tokens', '', '--fenced', '-c', 'true')
   expect([code, err]).toEqual([64, expect.stringContaining('counter, clock')])
 })
@@ -259,8 +255,8 @@ test('an empty --fencing-tokens is refused, because a script may have meant cloc
 test.for([
   [{}, '--fencing-tokens clock', /^holdfast: Warning: .* without --fenced/, /^\n$/],
   [{ HOLDFAST_FENCING_TOKENS: 'clock' }, '-n', /^$/, /^\n$/],
-  [{ HOLDFAST_FENCING_TOKENS: '' }, '--fenced', /^$/, /^1\n$/],
-  [{ HOLDFAST_FENCING_TOKENS: '"clock"\r' }, '--fenced', /^$/, /^\d{16}\n$/],
+  [{ HOLDFAST_FENCING_TOKENS: '' }, '--fenced', /^$/, /^\d{16}\n$/],
+  [{ HOLDFAST_FENCING_TOKENS: '"counter"\r' }, '--fenced', /^$/, /^1\n$/],
   [{ HOLDFAST_KEY_PREFIX: 'app:' }, '--prefix app:', /^$/, /^\n$/],
 ] as const)(
   'with %j, `run %s` warns only of a setting that it lacks',

@@ -180,7 +180,8 @@ const uniqueTokens: Race = async ({ slow, fast, observer }, name) => {
       .flat()
       .map(Number)
       .sort((a, b) => a - b)
-    expect(tokens).toBeOneOf([[before + 1], [before + 1, before + 2]])
+    expect(new Set(tokens).size).toBe(tokens.length)
+    expect(tokens[0]).toBeGreaterThan(before)
     expect(await observer.fencedLock(name).token()).toBe(tokens.at(-1))
   }
   return { slow: () => tokensOf(slow), fast: () => tokensOf(fast), check }

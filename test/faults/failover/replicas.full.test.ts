@@ -144,13 +144,13 @@ test.each(LIBRARIES)(
   },
 )
 
-test.each(LIBRARIES)(
-  'fault 123: with %s, the same fencing token is issued twice if a failover loses the unreplicated token counter',
-  async (library) => {
+test.each(LIBRARIES.flatMap((library) => [[library, undefined] as const, [library, 'counter'] as const]))(
+  'fault 123: with %s and fencingTokens: %s, only counter tokens repeat if a failover loses the last grant',
+  async (library, fencingTokens) => {
     await using servers = await startReplicas({ proxied: true })
     await using group = new HoldfastGroup()
     const before = servers.primary
-    const options = { replication: { acks: 0 }, ...RARE_RENEWALS } as const
+    const options = { replication: { acks: 0 }, fencingTokens, ...RARE_RENEWALS } as const
     const one = await group.open(library, entryOf(servers), options)
     await one.fencedLock('ledger').using(() => undefined)
     const first = await servers.loseWritesInFailover(() => one.fencedLock('ledger').acquire())
@@ -158,7 +158,7 @@ test.each(LIBRARIES)(
     // Reconnect first, because an attempt on the broken connection might consume a token.
     expect(await one.fencedLock('ledger').isLocked()).toBe(false)
     const second = await one.fencedLock('ledger').acquire({ waitTime: 20_000 })
-    expect(second.token).toBeLessThanOrEqual(first.token)
+    expect(second.token <= first.token).toBe(fencingTokens === 'counter')
     await eventually(() => first.signal.aborted, 'the first holder is notified')
   },
 )

@@ -11,7 +11,7 @@ const NAMES = Array.from({ length: 500 }, (_, i) => `order:${i}`)
 
 test('fault 122: fenced locks leave exactly one counter key per name, however often they are acquired', async () => {
   await using fixture = await openFixture()
-  const holdfast = fixture.holdfast()
+  const holdfast = fixture.holdfast({ fencingTokens: 'counter' })
   for (let round = 1; round <= 3; round += 1) {
     const tokens = await Promise.all(
       NAMES.map((name) => holdfast.fencedLock(name).using((lease) => lease.token)),
@@ -24,7 +24,7 @@ test('fault 122: fenced locks leave exactly one counter key per name, however of
 
 test('fault 122: the fencing token keeps increasing after forceRelease(), expiry and a restart with persistence', async () => {
   await using fixture = await openFixture(['--appendonly', 'yes', '--appendfsync', 'always'])
-  const lock = fixture.holdfast().fencedLock('order')
+  const lock = fixture.holdfast({ fencingTokens: 'counter' }).fencedLock('order')
   const tokens = [(await lock.acquire()).token]
   await lock.forceRelease()
   const short = await lock.acquire({ leaseTime: 50 })
@@ -40,10 +40,9 @@ test('fault 122: the fencing token keeps increasing after forceRelease(), expiry
   expect(tokens).toEqual([1, 2, 3, 4])
 })
 
-test('fault 122: with clock tokens, a guard accepts only the new holder after a restart without data', async () => {
+test('fault 122: by default, a guard accepts only the new holder after a restart without data', async () => {
   await using fixture = await openFixture()
-  const acquire = () =>
-    fixture.holdfast({ fencingTokens: 'clock' }).fencedLock('order').acquire({ leaseTime: 600_000 })
+  const acquire = () => fixture.holdfast().fencedLock('order').acquire({ leaseTime: 600_000 })
   const floor = new TokenFloor('order')
   const stale = await acquire()
   floor.pass(stale.token)
@@ -55,7 +54,7 @@ test('fault 122: with clock tokens, a guard accepts only the new holder after a 
 
 test('fault 122: a clock token rises in a hand-off after the counter was evicted', async () => {
   await using fixture = await openFixture()
-  const lock = fixture.holdfast({ fencingTokens: 'clock' }).fencedLock('order')
+  const lock = fixture.holdfast().fencedLock('order')
   const [first, second] = [lock.acquire(), lock.acquire()]
   const lease = await first
   expect(await fixture.command('DEL', 'redisson_lock_token:{order}')).toBe(1)

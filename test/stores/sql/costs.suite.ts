@@ -21,6 +21,7 @@ interface Lockable {
 }
 
 interface Costs {
+  readonly options?: HoldfastOptions
   readonly open: (holdfast: Holdfast, name: string) => Lockable
   /** For a name that this process has just used, one that another process has used since, and a new one. */
   readonly postgres: readonly [used: Cost, turns: Cost, fresh: Cost]
@@ -39,7 +40,9 @@ const COSTS: Readonly<Record<string, Costs>> = {
   fairLock: { open: (holdfast, name) => holdfast.fairLock(name), postgres: [ONE, ONE, TWO] },
   'write lock': { open: (holdfast, name) => holdfast.readWriteLock(name).write, postgres: [ONE, ONE, ONE] },
   'read lock': { open: (holdfast, name) => holdfast.readWriteLock(name).read, postgres: [ONE, ONE, ONE] },
-  fencedLock: {
+  fencedLock: { open: (holdfast, name) => holdfast.fencedLock(name), postgres: [TWO, TWO, TWO] },
+  'fencedLock with counter tokens': {
+    options: { fencingTokens: 'counter' },
     open: (holdfast, name) => holdfast.fencedLock(name),
     postgres: [ONE, TWO, ONE],
     mysql: [TWO, TWO, TWO],
@@ -89,9 +92,9 @@ export function costsOn(brand: DatabaseProfile): void {
 
   test.each(Object.entries(COSTS))(
     '%s: an acquire and release send the documented number of statements',
-    async (name, { open, postgres, mysql = postgres }) => {
+    async (name, { options, open, postgres, mysql = postgres }) => {
       const [used, turns, fresh] = isPostgres ? postgres : mysql
-      const [one, other] = [await openCounted(), await openCounted()]
+      const [one, other] = [await openCounted(options), await openCounted(options)]
       const cycleOf = ({ holdfast, cycle }: typeof one) => cycle(open(holdfast, name))
       expect([await cycleOf(one), await cycleOf(one), await cycleOf(one)]).toEqual([fresh, used, used])
       expect((await cycleOf(other))[0]).toBeLessThanOrEqual(2)

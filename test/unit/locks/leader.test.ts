@@ -138,7 +138,7 @@ it("leader.current() reports the new term's token if the leader changes between 
     second = await operator.campaign()
     return reply
   })
-  expect(await leader.current()).toMatchObject({ owner: second.owner, token: first.token + 1 })
+  expect(await leader.current()).toMatchObject({ owner: second.owner, token: second.token })
 })
 
 it('leader.observe() is woken by a resignation', async () => {

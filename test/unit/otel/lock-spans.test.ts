@@ -55,7 +55,12 @@ test('the span for holding a lock has the same parent as the span for acquiring 
   expect(hold?.parentSpanContext?.spanId).toBe(parent)
   expect(spans('work')[0]?.parentSpanContext?.spanId).toBe(parent)
   expect(hold?.links.map((link) => link.context.spanId)).toEqual([call?.spanContext().spanId])
-  const attributes = { 'holdfast.lock.type': 'fencedLock', 'holdfast.engine': 'memory', 'holdfast.token': 1 }
+  const token = await holdfast.fencedLock('n').token()
+  const attributes = {
+    'holdfast.lock.type': 'fencedLock',
+    'holdfast.engine': 'memory',
+    'holdfast.token': token,
+  }
   expect(call?.attributes).toEqual({ ...attributes, 'holdfast.outcome': 'granted' })
   expect(hold?.attributes).toEqual({ ...attributes, 'holdfast.outcome': 'released' })
 })

@@ -92,7 +92,7 @@ export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
   },
   fencedLock: {
     ...LOCK_REQUIREMENTS,
-    commands: [...LOCK_COMMANDS, ...commandList('get incr')],
+    commands: [...LOCK_COMMANDS, ...commandList('get incr time')],
     keys: [TOMBSTONE_KEY, { pattern: 'redisson_lock_token:*', forName: fencingTokenKey }],
   },
   once: {
@@ -170,7 +170,9 @@ export function requiredCommands(usage: Usage): readonly string[] {
 /** Returns the commands that one kind of lock or synchronizer requires with these options. */
 export function commandsOf(object: ObjectKind, { fencingTokens }: Omit<Usage, 'objects'>): readonly string[] {
   const { commands } = ACL_REQUIREMENTS[object]
-  return object === 'fencedLock' && fencingTokens === 'clock' ? [...commands, 'time'] : commands
+  return object === 'fencedLock' && fencingTokens === 'counter'
+    ? commands.filter((command) => command !== 'time')
+    : commands
 }
 
 function commandList(text: string): readonly string[] {

@@ -104,7 +104,7 @@ export function checkPath(givenPath: string): void {
   if (stats?.size === 1) throw fileError(NOT_A_DATABASE_MESSAGE)
   if (hasLog && (stats?.size ?? 0) === 0)
     throw fileError(
-      'The lock file was deleted or emptied, but its -wal file remains, so a process may still hold locks in it. Likely causes are `rm` of the lock file alone, or a cleanup or restore of its folder. Only when no process uses these files, delete the -wal and -shm files too. Fencing tokens then start again from 1',
+      'The lock file was deleted or emptied, but its -wal file remains, so a process may still hold locks in it. Likely causes are `rm` of the lock file alone, or a cleanup or restore of its folder. Only when no process uses these files, delete the -wal and -shm files too',
     )
   const network = folder.startsWith('\\\\') ? 'SMB' : NETWORK_FILE_SYSTEMS[fileSystemOf(folder)]
   if (network !== undefined)

@@ -59,6 +59,7 @@ test("moving a client's prefix to Holdfast's keyPrefix keeps its locks and token
   await using after = await connect(server.url, { keyPrefix: 'app:' })
   const lease = await before.holdfast.fencedLock('report').acquire()
   expect(await after.fencedLock('report').tryAcquire()).toBeNull()
+  expect(await after.fencedLock('report').token()).toBe(lease.token)
   await lease.release()
   expect(await after.fencedLock('report').using(({ token }) => token)).toBeGreaterThan(lease.token)
 })

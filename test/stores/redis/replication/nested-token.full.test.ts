@@ -22,15 +22,22 @@ test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
   },
 )
 
-test('fencing tokens still increase after a failover that lost a nested acquire', async () => {
+test('counter tokens still increase after a failover that lost a nested acquire', async () => {
   await using servers = await startReplicated()
-  await using one = await connectInstance(IOREDIS_6, servers, { replication: { acks: 2 } })
+  await using one = await connectInstance(IOREDIS_6, servers, {
+    replication: { acks: 2 },
+    fencingTokens: 'counter',
+  })
   const lock = one.holdfast.fencedLock('orders')
   const outer = await lock.acquire({ waitTime: 20_000 })
   for (const replica of servers.replicas) await replica.send('REPLICAOF', 'NO', 'ONE')
   const nested = await lock.acquire({ within: outer })
 
-  await using other = await connectInstance(IOREDIS_6, { ...servers, primary: servers.replicas[0] })
+  await using other = await connectInstance(
+    IOREDIS_6,
+    { ...servers, primary: servers.replicas[0] },
+    { fencingTokens: 'counter' },
+  )
   const next = other.holdfast.fencedLock('orders')
   await next.forceRelease()
   expect((await next.acquire()).token).toBeGreaterThan(nested.token)

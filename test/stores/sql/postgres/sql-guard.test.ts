@@ -254,7 +254,7 @@ async function waitForRowLockWaiter(): Promise<void> {
 
 test("clock tokens do not prevent a lost update if a failover of the guard's database loses a seal", async () => {
   await using database = await ReplicatedDatabase.start(postgresReplication({ fast: true }))
-  await using holdfast = createHoldfast('memory:', { fencingTokens: 'clock' })
+  await using holdfast = createHoldfast('memory:')
   const nextToken = () => holdfast.fencedLock(resource).using(({ token }) => token)
   const [staleToken, newToken] = [await nextToken(), await nextToken()]
   const primary = await connect(database.primary)

@@ -87,7 +87,9 @@ describe('when the process of a holder has ended', () => {
     expect(await holdfast.lock('lock').isLocked()).toBe(false)
     expect(await holdfast.locks().next()).toMatchObject({ done: true })
     expect(await holdfast.permitSemaphore('permits').available()).toBe(2)
-    expect((await holdfast.fencedLock('fenced').acquire()).token).toBe(2)
+    const lastToken = await holdfast.fencedLock('fenced').token()
+    expect(lastToken).toBeGreaterThan(0)
+    expect((await holdfast.fencedLock('fenced').acquire()).token).toBeGreaterThan(lastToken)
     expect(await holdfast.once('once', { at: pastTick(1_000) }, () => 'again')).toEqual({
       ran: false,
       reason: 'done',

@@ -52,7 +52,7 @@ test('a file is closed after its last user, so that it can be backed up or delet
   }
   await expect.poll(hasLog, { interval: 300, timeout: 20_000 }).toBe(false)
   rmSync(path)
-  expect(await (await connect(url)).fencedLock('job').using(({ token }) => token)).toBe(1)
+  expect(await (await connect(url)).fencedLock('job').token()).toBe(0)
 })
 
 afterEach(() => void vi.restoreAllMocks())
