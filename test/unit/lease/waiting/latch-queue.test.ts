@@ -282,8 +282,8 @@ describe('a latch with a TTL', () => {
         (error: unknown) => error,
       )
     await fixture.clock.advance(TTL_MS - 100)
-    fixture.engine.intercept = async (_, run) => {
-      await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, delayMs, true))
+    fixture.engine.interceptor = async (_, run) => {
+      await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, delayMs))
       return run()
     }
     const end = async () => {
