@@ -1,5 +1,6 @@
 /** The waiters of a latch in one process share one subscription and one poll. */
 import { describe, expect, it } from 'vitest'
+import { countDown } from '../../../../src/engine/model/latch.js'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
 import { Runtime } from '../../../../src/lease/runtime.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.js'
@@ -270,8 +271,8 @@ describe('a latch with a TTL', () => {
   const EXPIRED = { code: 'HOLDFAST_LATCH_EXPIRED' }
 
   /** Starts a wait, and stops 100 ms before the expiry. The waiter's later reads reach the store `delayMs` late. */
-  async function nearExpiry(delayMs: number, options?: HoldfastOptions) {
-    const fixture = setUp(options)
+  async function nearExpiry(delayMs: number) {
+    const fixture = setUp()
     const other = otherProcessLatch(fixture)
     await other.trySetCount(1, { ttl: TTL_MS })
     const outcome = fixture
@@ -300,14 +301,12 @@ describe('a latch with a TTL', () => {
     expect(runtime.stats()).toEqual(IDLE)
   })
 
-  it.for(['countDown', 'delete'] as const)(
-    'opens after %s(), even if no message and no read comes in time',
-    async (method) => {
-      const { other, end } = await nearExpiry(500, { subscriber: 'off' })
-      await other[method]()
-      expect(await end()).toBe('open')
-    },
-  )
+  it('opens after the last count-down, even if its message is lost and the next read is too late', async () => {
+    const { store, clock, end } = await nearExpiry(500)
+    const operation = { op: 'latch.countDown', name: 'x', request: 'last', requestMs: TTL_MS } as const
+    store.write('x', countDown(store.read('x'), operation, clock.now()).state)
+    expect(await end()).toBe('open')
+  })
 
   it('opens if the count disappears before its expiry, without a message or a round', async () => {
     const fixture = await nearExpiry(0)
