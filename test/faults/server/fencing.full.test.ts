@@ -36,6 +36,8 @@ test('fault 122: the fencing token keeps increasing after forceRelease(), expiry
   const connection = await raw(fixture.port)
   await connection.command('DEL', 'order')
   await connection[Symbol.asyncDispose]()
+  // Reconnect first, because an acquire that is sent twice uses up two tokens.
+  expect(await lock.isLocked()).toBe(false)
   tokens.push((await lock.acquire()).token)
   expect(tokens).toEqual([1, 2, 3, 4])
 })
