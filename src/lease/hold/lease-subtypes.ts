@@ -68,6 +68,7 @@ export interface Term extends FencedLease {
  * release and when the `Holdfast` starts to close.
  */
 export class HeldTerm extends HeldFencedLease implements Term {
+  override extendEndsRenewal = false
   readonly #resignController = new AbortController()
   #termSignal: AbortSignal | undefined
 

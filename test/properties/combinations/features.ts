@@ -115,7 +115,7 @@ export const OBJECTS: Readonly<Record<string, Subject>> = {
     lacks: [...LEASE_OPTIONS, 'lease', 'within'],
   },
   leader: {
-    ...lock(fenced, ...LEASE_OPTIONS),
+    ...lock(fenced, ...LEASE_OPTIONS, 'fixed lease'),
     ways: {
       ...byHand('campaign', ([holdfast]) => holdfast.leader('a').campaign()),
       run: byCallback(([holdfast], _, work) => {

@@ -100,7 +100,7 @@ export class Trial {
     const ttl = Math.max(ms, await this.#storedTtl())
     await this.lease?.extend(ms)
     assert.equal(await this.#storedTtl(), ttl, 'extend() raises the TTL, and never lowers it')
-    this.#expiresAt = this.setup.clock.now() + ttl
+    if (!this.setup.subject.lacks.includes('fixed lease')) this.#expiresAt = this.setup.clock.now() + ttl
   }
 
   async steal(): Promise<void> {
