@@ -19,6 +19,7 @@ export class LeaseLossReporter {
   #isWarningMuted = false
   #loss: Loss | undefined
   #wasCheckedByHolder = false
+  #wasHolderTold = false
   /**
    * The number of calls in progress, such as `extend`, that would report a loss to the holder by throwing.
    */
@@ -70,6 +71,16 @@ export class LeaseLossReporter {
    */
   get observed(): boolean {
     return this.#isGroupObserved?.() ?? this.#wasCheckedByHolder
+  }
+
+  /** Records that a check has found that the lease is not held. */
+  markTold(): void {
+    this.#wasHolderTold = true
+  }
+
+  /** Whether the holder may have stopped its work because of a loss: a call has told it, or its signal has aborted. */
+  get noticed(): boolean {
+    return this.#wasHolderTold || this.#signal?.signal.aborted === true
   }
 
   /** The signal that aborts when the lease is lost. */

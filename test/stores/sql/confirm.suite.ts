@@ -3,15 +3,20 @@ import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import type { Pool } from 'mysql2'
 import type pg from 'pg'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
-import { SqlGuard, type Holdfast, type HoldfastOptions } from '../../../src/index.js'
+import {
+  SqlGuard,
+  type Holdfast,
+  type HoldfastOptions,
+  type Lease,
+  type LeaseLostError,
+} from '../../../src/index.js'
 import { POOLS, type OpenPool } from '../../contract/sql-contracts.js'
-import { TrackedPromise } from '../../contract/concurrency.js'
+import { Gate, TrackedPromise } from '../../contract/concurrency.js'
 import { openFixtureForEachTest } from '../../faults/databases/each-test.js'
 import type { DatabaseFixture, DatabaseProfile } from '../../faults/databases/fixture.js'
 import { startTcpProxy } from '../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shapes.js'
-import { eventually } from '../../support/eventually.js'
 import { readPage } from '../../support/manual.js'
 import { collectWarnings } from './warnings.js'
 
@@ -164,6 +169,51 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
       await expect(confirming).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
     })
 
+    test('excuses a later expiry in using() only if it cannot have stopped the callback', async () => {
+      const holdfast = holdfastOf()
+      const options = { leaseTime: 3_000 }
+      type Start = (name: string, work: (lease: Lease) => Promise<void>) => Promise<unknown>
+      const starts: Record<string, Start> = {
+        lock: (name, work) => holdfast.lock(name).using(options, work),
+        multi: (name, work) =>
+          holdfast.multiLock([holdfast.lock(name), holdfast.lock(`${name} 2`)]).using(options, work),
+        flight: (name, work) => holdfast.singleFlight(name, { ...options, check: () => undefined }, work),
+      }
+      type Look = (lease: Lease) => unknown
+      const nothing: Look = () => undefined
+      const cases: readonly [before: Look, after: Look, outcome: string][] = [
+        [nothing, nothing, 'resolved'],
+        [({ held }) => held, nothing, 'resolved'],
+        [({ signal }) => signal, nothing, 'expired'],
+        [nothing, ({ signal }) => signal, 'expired'],
+        [nothing, ({ held }) => held, 'expired'],
+        [nothing, (lease) => lease.confirm(inTransaction).catch(() => undefined), 'expired'],
+      ]
+      const calls: Promise<string>[] = []
+      for (const [kind, start] of Object.entries(starts))
+        for (const [i, [before, after]] of cases.entries()) {
+          const committed = new Gate()
+          const call = start(`${kind} ${String(i)}`, async (lease) => {
+            before(lease)
+            await user.run('BEGIN')
+            await lease.confirm(inTransaction)
+            await user.run('COMMIT')
+            committed.open()
+            await sleep(3_600)
+            await after(lease)
+          })
+          calls.push(
+            call.then(
+              () => 'resolved',
+              (error: unknown) => (error as LeaseLostError).reason,
+            ),
+          )
+          await Promise.race([committed.opened, call])
+        }
+      const outcomes = cases.map(([, , outcome]) => outcome)
+      expect(await Promise.all(calls)).toEqual(Object.keys(starts).flatMap(() => outcomes))
+    })
+
     test('excuses a later expiry in using() only if its last call succeeded', async () => {
       const work = holdfastOf()
         .lock('twice')
@@ -172,7 +222,7 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
           await lease.confirm(inTransaction)
           await user.run('COMMIT')
           await expect(lease.confirm(inTransaction)).rejects.toThrow(/transaction/)
-          await eventually(() => !lease.held, 'the lease has expired')
+          await sleep(3_600)
         })
       await expect(work).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
     })
