@@ -3,7 +3,7 @@
  * such a value would run only after the lock has been released.
  */
 import { Readable } from 'node:stream'
-import { isGeneratorFunction, isPromise } from 'node:util/types'
+import { isGeneratorFunction } from 'node:util/types'
 import { warn } from '../diagnostics.js'
 import { captureAwaitingCallSite, SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
 
@@ -24,8 +24,6 @@ export interface ResultOrigin {
 
 /** The maximum number of characters of a callback's source code that the warning quotes. */
 const MAX_QUOTED_LENGTH = 80
-/** How many items of an array are checked, so that a large result costs no more than a small one. */
-const MAX_CHECKED_ITEMS = 100
 
 /** What is wrong with a result, and what to do about it. */
 interface Diagnosis {
@@ -49,10 +47,6 @@ const ASYNC_ITERABLE: Diagnosis = {
 }
 const STREAMED_ANSWER: Diagnosis = {
   text: 'a streamed answer. Unless it has been consumed, the rest of it and its callbacks will run after the lock is released. Consume it inside the callback and return only its data, or call acquire() and release the lease when the answer has ended',
-  isCertain: false,
-}
-const PROMISES: Diagnosis = {
-  text: 'an array of promises. Unless they have settled, their work continues after the lock is released. Return Promise.all(…) of them',
   isCertain: false,
 }
 const EVENT_STREAM: Diagnosis = {
@@ -104,7 +98,6 @@ function tryDiagnose(value: object): Diagnosis | undefined {
 
 /** It only reads properties, because calling a method could start the value's work. */
 function diagnose(value: object): Diagnosis | undefined {
-  if (Array.isArray(value) && hasPromise(value)) return PROMISES
   // An Observable that has `next` is an RxJS Subject, which is already running.
   if (hasMethod(value, 'subscribe') && hasMethod(value, 'pipe') && !hasMethod(value, 'next'))
     return OBSERVABLE
@@ -127,11 +120,6 @@ function read(value: unknown, name: string | symbol): unknown {
 
 function hasMethod(value: unknown, name: string | symbol): boolean {
   return typeof read(value, name) === 'function'
-}
-
-function hasPromise(items: readonly unknown[]): boolean {
-  for (let i = 0; i < Math.min(items.length, MAX_CHECKED_ITEMS); i++) if (isPromise(items[i])) return true
-  return false
 }
 
 /** Whether an async iterable is a page from an API client, whose iterator would go on to fetch further pages. */
