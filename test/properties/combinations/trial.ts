@@ -141,7 +141,9 @@ export class Trial {
       this.#abortsAt = clock.now()
       await this.work(STEP_MS)
     }
-    assert.equal(closing[0]?.settled, way.style === 'bare', 'close() waits for a callback, and nothing else')
+    assert.equal(closing[0]?.settled, isLeftToExpire, 'close() waits for all work that it may have stopped')
+    if (this.lease && ttl > DRAIN_MS + STEP_MS)
+      assert(!(await this.#rivalEnters()), 'close() frees no lock under work')
     if (isLeftToExpire) {
       assert.equal(
         await this.#storedTtl(),
