@@ -263,6 +263,50 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
       expect(await harness.env.read(name)).toBeUndefined()
     })
 
+    // What the store has while the work runs is what a crash leaves.
+    if (!harness.sessions) {
+      harness.slow('is stored from the grant on, while the lease counts only on its own TTL', async () => {
+        const name = harness.uniqueName()
+        const mine = await newLock(name, { lockWatchdogTimeout: SHORT_TTL_MS })
+        const lease = await mine.acquire({ minHold: 600_000 })
+        expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(500_000)
+        await harness.env.advance(SHORT_TTL_MS + 100)
+        expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(500_000)
+        expect(lease.held).toBe(true)
+        expect(lease.remaining).toBeLessThanOrEqual(SHORT_TTL_MS)
+      })
+
+      if (kind !== 'mutex')
+        test('is stored by a nested call', async () => {
+          const name = harness.uniqueName()
+          const mine = await newLock(name)
+          await mine.using(async (within) => {
+            await mine.using({ within, minHold: 600_000 }, () => undefined)
+            expect((await harness.env.read(name))?.ttlMs).toBeGreaterThan(500_000)
+          })
+        })
+
+      if (kind !== 'read')
+        test('is stored for the next caller in the same process, who inherits no waived one', async () => {
+          const name = harness.uniqueName()
+          const mine = await newLock(name)
+          const storedTtl = async () => (await harness.env.read(name))?.ttlMs
+          const first = await mine.acquire()
+          const second = mine.using({ minHold: 600_000, minHoldOnError: false }, async () => {
+            throw new Error('the work failed', { cause: await storedTtl() })
+          })
+          const ttls = Promise.all([
+            second.catch((error: unknown) => (error as Error).cause),
+            mine.using(storedTtl),
+          ])
+          await harness.env.advance(20)
+          await first.release()
+          const [secondTtl, thirdTtl] = await harness.env.settled(ttls)
+          expect(secondTtl).toBeGreaterThan(500_000)
+          expect(thirdTtl).toBeLessThanOrEqual(30_000)
+        })
+    }
+
     test('does not hide that the lock was stolen', async () => {
       const name = harness.uniqueName()
       const [mine, rival] = [await newLock(name), await newLock(name)]

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { WaitTimeoutError, WrongTypeError, type Holdfast } from 'holdfast'
+import { describeAddress, WaitTimeoutError, WrongTypeError, type Holdfast } from 'holdfast'
 import { withConnection, type StoreOptions } from '../connection.js'
 import { EXIT_CODES, Exit } from '../exit.js'
 import { interruptible, unlessAborted } from '../interruptible.js'
@@ -44,7 +44,6 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
   if (!isTick && (attempts ?? unavailableAfter) !== undefined)
     throw new Exit(EXIT_CODES.usage, '--attempts and --unavailable-after need --every or --at')
   if (stay === true && minHold === undefined) throw new Exit(EXIT_CODES.usage, '--stay needs --min-hold')
-  if (stay !== true) process.on('warning', suggestStay)
   const { command, settings } = prepareCommand(argv, options)
   const waitSeconds = unavailableAfter ?? (options.nonblock === true ? 0 : options.wait)
   const deadlineMs = monotonicMs() + (waitSeconds ?? Infinity) * SECOND_MS
@@ -58,8 +57,9 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
       signal.throwIfAborted()
       const stayUntilMs = monotonicMs() + (minHold ?? 0) * SECOND_MS + STAY_MARGIN_MS
       const commandOutcome = await supervise(lease, { ...command, maxHoldMs })
-      if (stay === true && !commandOutcome.lost && !wasAskedToEnd(commandOutcome))
-        await stayUntil(stayUntilMs)
+      // On ZooKeeper, a lock cannot outlast its holder's session.
+      const stays = stay ?? ((minHold ?? 0) > 0 && describeAddress(options.url).store === 'zookeeper')
+      if (stays && !commandOutcome.lost && !wasAskedToEnd(commandOutcome)) await stayUntil(stayUntilMs)
       return commandOutcome
     }).catch(async (error: unknown) => {
       const advice =
@@ -77,11 +77,6 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
 function stayUntil(endMs: number): Promise<void> {
   const remainingStayMs = Math.min(Math.max(0, endMs - monotonicMs()), MAX_TIMER_MS)
   return interruptible((signal) => sleep(remainingStayMs, undefined, { signal }).catch(() => undefined))
-}
-
-function suggestStay({ code }: NodeJS.ErrnoException): void {
-  if (code === 'HOLDFAST_MIN_HOLD')
-    log('Exiting may release the lock early: add --stay to keep running until --min-hold ends')
 }
 
 async function acquire(holdfast: Holdfast, name: string, request: AcquireRequest): Promise<AnyLease> {

@@ -81,7 +81,7 @@ export function addRun(holdfast: Command): void {
       EXIT_CODES.busy,
     )
     .option('--min-hold <seconds>', 'hold the lock for at least this long', parseSeconds)
-    .option('--stay', 'do not exit until --min-hold is over (needed on ZooKeeper)')
+    .option('--stay', 'do not exit until --min-hold is over (the default on ZooKeeper)')
     .option('--max-hold <seconds>', 'terminate the command after this time', parseMaxHold)
     .option('-v, --verbose', 'print the holder or a lasting error, even without a terminal')
     .addOption(new Alias('--timeout <seconds>', 'wait').argParser(parseSeconds))

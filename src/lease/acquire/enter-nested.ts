@@ -4,7 +4,7 @@ import { ownTtlOf } from '../../options/options.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import { sleep } from '../commands/sleep.js'
 import { toUnavailableError } from '../commands/failures.js'
-import { leaseMsOf, tokenOf } from './attempt.js'
+import { leaseMsOf, storedTtlOf, tokenOf } from './attempt.js'
 import { makeLease } from '../hold/lease-subtypes.js'
 import type { HeldLease } from '../hold/lease.js'
 import { invalidTokenError, wrongLockTypeError } from './holders.js'
@@ -150,7 +150,8 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
   const wallOffsetMs = wallOffset(clock)
   try {
     const deadlineMs = call.attemptDeadline(commands.timeoutMs)
-    const reentry = typeOf(target).acquire(target, hold.owner, { count, leaseMs: ttlMs })
+    const reentry = typeOf(target).acquire(target, hold.owner, { count, leaseMs: storedTtlOf(call, ttlMs) })
+    hold.hasLongerTtl ||= call.options.minHoldMs > ttlMs
     const operation = call.options.mayEndWithProcess ? reentry : hold.withdrawBinding(reentry)
     const reply = await commands.send(operation, delivery, {
       deadlineMs,
@@ -182,11 +183,12 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
 
 /**
  * Whether a nested call can succeed only with the engine's reply. It needs the reply to confirm its own
- * `leaseTime`, to make the hold outlive this process, or to get a fencing token if the owner does not have one yet.
+ * `leaseTime` or `minHold`, to make the hold outlive this process, or to get a fencing token if the owner does not have one yet.
  */
 function needsReply({ options, target }: LockCall, hold: Hold): boolean {
   if (hold.processBinding !== 'unbound' && !options.mayEndWithProcess) return true
-  return ownTtlOf(options) !== undefined || (typeOf(target).hasTokens === true && hold.token === 0)
+  if (ownTtlOf(options) !== undefined || options.minHoldMs > 0) return true
+  return typeOf(target).hasTokens === true && hold.token === 0
 }
 
 /**

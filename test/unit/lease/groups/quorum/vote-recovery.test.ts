@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ManualClock } from '../../../../../src/util/clock.js'
 import { MemoryStore } from '../../../../../src/stores/memory/store.js'
 import { FREE } from '../../../../../src/engine/model/state.js'
-import type { Lease } from '../../../../../src/index.js'
+import type { AcquireOptions, Lease } from '../../../../../src/index.js'
 import { Runtime } from '../../../../../src/lease/runtime.js'
 import { RedLockImpl, createQuorumLock } from '../../../../../src/locks/red-lock.js'
 import { resolveHoldfastOptions } from '../../../../../src/options/options.js'
@@ -13,7 +13,7 @@ const PERIOD_MS = WATCHDOG_MS / 3
 const COMMAND_TIMEOUT_MS = 500
 
 /** Acquires a red lock on three scripted engines. */
-async function heldRedLock() {
+async function heldRedLock(acquireOptions?: AcquireOptions) {
   const clock = new ManualClock()
   const stores = [0, 1, 2].map(() => new MemoryStore(clock))
   const engines = stores.map((store) => new InterceptingEngine(store))
@@ -24,7 +24,7 @@ async function heldRedLock() {
   const target = { type: 'lock', name: 'x', displayName: 'x' } as const
   const members = runtimes.map((runtime) => ({ runtime, target }))
   const red = new RedLockImpl(first, createQuorumLock('x', members, {}))
-  const lease: Lease = await red.acquire()
+  const lease: Lease = await red.acquire(acquireOptions)
   await clock.advance(0)
   const lose = (index: number): void => stores[index]?.write('x', FREE)
   const taken = () => stores.map((store) => store.read('x').value !== undefined)
@@ -151,4 +151,11 @@ test("a nested lease counts no vote that its outer lease's late reacquisition re
   await nested.release()
   await clock.advance(0)
   expect(taken()).toEqual(GONE)
+})
+
+test('a red lock stores its minHold on every member, also on one that it has reacquired', async () => {
+  const { clock, stores, lose } = await heldRedLock({ minHold: 600_000 })
+  lose(1)
+  await clock.advance(PERIOD_MS + 10)
+  expect(stores.map((store) => Math.round(store.read('x').expiresAtMs / 1_000))).toEqual([600, 600, 600])
 })
