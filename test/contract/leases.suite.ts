@@ -236,6 +236,26 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
+  harness.slow('a fixed lease learns of a forced release at its next check', async () => {
+    const name = harness.uniqueName()
+    const mine = await newLock(name, { lockWatchdogTimeout: SHORT_TTL_MS })
+    const { signal } = await mine.acquire({ leaseTime: 600_000 })
+    await harness.env.advance(SHORT_TTL_MS / 2)
+    await (await newLock(name)).forceRelease()
+    await harness.env.advance(SHORT_TTL_MS / 3)
+    await harness.env.until(() => signal.aborted, 'the signal aborts')
+    expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
+  })
+
+  harness.slow('a fixed lease ends on time although it is checked', async () => {
+    const name = harness.uniqueName()
+    const mine = await newLock(name, { lockWatchdogTimeout: SHORT_TTL_MS })
+    const { signal } = await mine.acquire({ leaseTime: SHORT_TTL_MS })
+    await harness.env.advance(SHORT_TTL_MS + 100)
+    expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
+    await harness.env.until(async () => !(await mine.isLocked()), 'the lock is free')
+  })
+
   describe('the minHold option', () => {
     harness.slow(
       'a release before minHold keeps the lock held until minHold ends, without renewal',

@@ -77,6 +77,25 @@ export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): voi
       }
     })
 
+    // On ZooKeeper, only the holder can change a permit's lease.
+    if (!harness.sessions)
+      harness.slow(
+        "with a fixed leaseTime, does not undo another process's updateLeaseTime(), and learns of the end",
+        async () => {
+          const name = harness.uniqueName()
+          const mine = await semaphore(name, { permits: 1 }, { lockWatchdogTimeout: SHORT_TTL_MS })
+          const {
+            ids: [id = ''],
+            signal,
+          } = await mine.acquire({ leaseTime: 600_000 })
+          expect(await (await semaphore(name)).updateLeaseTime(id, SHORT_TTL_MS / 2)).toBe(true)
+          await harness.env.advance(SHORT_TTL_MS)
+          await harness.env.until(() => signal.aborted, 'the signal aborts')
+          expect(signal.reason).toMatchObject({ reason: 'stolen' })
+          expect(await mine.available()).toBe(1)
+        },
+      )
+
     test("returns 'stolen' from release() if another process has released its permits", async () => {
       const name = harness.uniqueName()
       const mine = await semaphore(name, { permits: 3 })

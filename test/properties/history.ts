@@ -49,6 +49,7 @@ const name = fc.oneof(
   { weight: 1, arbitrary: fc.constant(NAMES[1]) },
 )
 const ttlMs = fc.integer({ min: 1, max: 5 }).map((units) => units * TIME_UNIT_MS)
+const renewalMs = fc.oneof({ weight: 4, arbitrary: ttlMs }, { weight: 1, arbitrary: fc.constant(0) })
 const ttlMsOrZero = fc.oneof({ weight: 2, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: ttlMs })
 const count = fc.oneof(
   { weight: 3, arbitrary: fc.constant(1) },
@@ -82,7 +83,7 @@ function lockActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operatio
       weight: 3,
       arbitrary: operation('lock.release', { name, owner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }),
     },
-    { weight: 2, arbitrary: operation('lock.renew', { ttlMs, holds: holds(owner) }) },
+    { weight: 2, arbitrary: operation('lock.renew', { ttlMs: renewalMs, holds: holds(owner) }) },
     { weight: 1, arbitrary: operation('lock.inspect', { name }) },
     {
       weight: 1,
@@ -184,7 +185,7 @@ function mutexActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operati
       weight: 4,
       arbitrary: operation('mutex.release', { name, owner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }),
     },
-    { weight: 2, arbitrary: operation('mutex.renew', { ttlMs, holds: holds(owner) }) },
+    { weight: 2, arbitrary: operation('mutex.renew', { ttlMs: renewalMs, holds: holds(owner) }) },
     { weight: 1, arbitrary: operation('mutex.inspect', { name }) },
     {
       weight: 1,

@@ -52,7 +52,7 @@ const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = 
     ['releases an expired permit', `if score and tonumber(score) > earlierNowMs then`, `if score then`],
   ]),
   ...mutantsOf('renew', [
-    ['shortens a lease', `elseif tonumber(score) < expiresAtMs then`, `else`],
+    ['shortens a lease', ` and tonumber(score) < expiresAtMs then`, ` then`],
     ['renews an expired permit', `or tonumber(score) <= earlierNowMs then`, `then`],
     [
       "renews only some of an owner's permits",

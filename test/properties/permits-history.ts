@@ -80,7 +80,13 @@ const userActions: fc.WeightedArbitrary<PermitsOperation | TimeStep>[] = [
       tombstoneMs: fc.constantFrom(0, 0, 2 * TIME_UNIT_MS),
     }),
   },
-  { weight: 3, arbitrary: operation('permits.renew', { ttlMs: leaseMs, holds }) },
+  {
+    weight: 3,
+    arbitrary: operation('permits.renew', {
+      ttlMs: fc.oneof({ weight: 4, arbitrary: leaseMs }, { weight: 1, arbitrary: fc.constant(0) }),
+      holds,
+    }),
+  },
   { weight: 3, arbitrary: operation('permits.releaseByIds', { name, ids, all: fc.boolean() }) },
   { weight: 2, arbitrary: operation('permits.update', { name, id, leaseMs, request }) },
   { weight: 1, arbitrary: operation('permits.ttl', { name, id }) },

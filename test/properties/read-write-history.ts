@@ -13,6 +13,7 @@ const name = fc.oneof(
   { weight: 1, arbitrary: fc.constant(NAMES[1]) },
 )
 const ttlMs = fc.integer({ min: 1, max: 5 }).map((units) => units * TIME_UNIT_MS)
+const renewalMs = fc.oneof({ weight: 4, arbitrary: ttlMs }, { weight: 1, arbitrary: fc.constant(0) })
 const ttlMsOrZero = fc.oneof({ weight: 3, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: ttlMs })
 const count = fc.oneof(
   { weight: 4, arbitrary: fc.constant(1) },
@@ -46,7 +47,7 @@ function sideActions(word: 'read' | 'write'): fc.WeightedArbitrary<Operation>[] 
   return [
     { weight: 2, arbitrary: operation(`${word}.leave`, { name, owner, count: lowerCount }) },
     { weight: 4, arbitrary: operation(`${word}.release`, { ...releaseFields }) },
-    { weight: 2, arbitrary: operation(`${word}.renew`, { ttlMs, holds }) },
+    { weight: 2, arbitrary: operation(`${word}.renew`, { ttlMs: renewalMs, holds }) },
     { weight: 1, arbitrary: operation(`${word}.inspect`, { name }) },
     { weight: 1, arbitrary: operation(`${word}.force`, { name, owners: observedOwners }) },
   ]

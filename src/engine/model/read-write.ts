@@ -162,6 +162,7 @@ export function readRenew(
   const state = withoutExpired(storedState, nowMs)
   const holdCount = readCountOf(state, hold.owner)
   if (holdCount === 0) return withoutWake(state, notHeldReply(state).outcome)
+  if (hold.ttlMs === 0) return withoutWake(state, 'renewed')
   const holds = new Map(state.holds)
   for (let i = 1; i <= holdCount; i += 1) {
     const key = holdKey(hold.owner, i)

@@ -10,11 +10,18 @@ export class RenewalState {
   /** When the next renewal is due; `Infinity` for never. */
   atMs: number = Number.POSITIVE_INFINITY
   inFlight = false
+  /** When a hold that is not renewed is next checked. A check in flight does not delay a renewal. */
+  checkAtMs: number = Number.POSITIVE_INFINITY
   /**
    * Whether the next renewal is sent in its own command. It is set when a batched renewal fails, or when the
    * store asks for this lock to be renewed separately.
    */
   unbatched = false
+
+  /** When the next renewal or check must be sent. */
+  get sendAtMs(): number {
+    return Math.min(this.inFlight ? Infinity : this.atMs, this.checkAtMs)
+  }
 }
 
 /** A binary min-heap by due time. Entries store their index, so that any of them can be moved or removed. */

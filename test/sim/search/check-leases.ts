@@ -4,6 +4,7 @@ import { describeCall, type Call, type History, type Hold } from './history.js'
 
 export class LeaseChecker {
   readonly #history: History
+  readonly #watchdogMs: number
   /** The holds that may still be held. */
   readonly #open = new Set<Hold>()
   readonly #highestTokens = new Map<string, number>()
@@ -12,7 +13,8 @@ export class LeaseChecker {
   /** The owners that were forced out. A call may need several more round trips before it returns such a grant. */
   readonly #forcedOwners = new Set<string>()
 
-  constructor(history: History) {
+  constructor(history: History, watchdogMs: number) {
+    this.#watchdogMs = watchdogMs
     this.#history = history
   }
 
@@ -29,14 +31,15 @@ export class LeaseChecker {
    * reach a holder.
    */
   async force(name: string, forceRelease: () => Promise<string | undefined>, replyMs: number): Promise<void> {
-    const victims = this.#holdsOn(name).filter(({ isRenewed }) => isRenewed)
+    const victims = this.#holdsOn(name).filter(({ lease }) => 'signal' in lease)
     const force = { untilMs: Infinity }
     this.#lastForces.set(name, force)
     const owner = await forceRelease()
     if (owner !== undefined) this.#forcedOwners.add(owner)
     force.untilMs = this.#history.nowMs + replyMs
     const checkNoticed = async (hold: Hold) => {
-      await sleep(hold.ttlMs / 3 + 2 * replyMs)
+      // A fixed lease is checked as often as a default one is renewed.
+      await sleep((hold.isRenewed ? hold.ttlMs : this.#watchdogMs) / 3 + 2 * replyMs)
       if (isHeld(hold))
         this.#history.report('force', `${describeCall(hold.call)} has not noticed the forced release`)
     }

@@ -227,6 +227,21 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
       await expect(work).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
     })
 
+    test('sees no change to the row of a fixed lease, whose checks only read it', async () => {
+      const lease = await holdfastOf(server.url, { lockWatchdogTimeout: 1_500 })
+        .lock('checked')
+        .acquire({ leaseTime: 600_000 })
+      const rowVersion = () => fixture.query("SELECT version FROM holdfast_locks WHERE name = 'checked'")
+      const before = await rowVersion()
+      await user.run('BEGIN')
+      await lease.confirm(inTransaction)
+      await sleep(1_200)
+      await user.run('COMMIT')
+      await sleep(600)
+      expect(await rowVersion()).toEqual(before)
+      expect(lease.held).toBe(true)
+    })
+
     test('rejects outside a transaction', async () => {
       const lease = await holdfastOf().lock('d').acquire()
       const confirming = lease.confirm(inTransaction)

@@ -1,4 +1,5 @@
 /** How the rows treat each operation. A new operation or outcome does not compile until it is listed here. */
+import { isCheck } from '../../../engine/grants.js'
 import type { ObjectOperation } from '../../../engine/model-handlers.js'
 import type { RenewReply, ReplyOf } from '../../../engine/operations.js'
 
@@ -169,8 +170,8 @@ const IS_REFUSAL: Readonly<Record<Outcome, boolean>> = {
 }
 
 /** Applies {@link Treatment.rewrites}. `isRepeat` says whether an earlier attempt may have taken effect. */
-export function mustRewrite({ op }: RowOperation, reply: object, isRepeat: boolean): boolean {
-  switch (TREATMENTS[op].rewrites) {
+export function mustRewrite(operation: RowOperation, reply: object, isRepeat: boolean): boolean {
+  switch (isCheck(operation) ? 'never' : TREATMENTS[operation.op].rewrites) {
     case 'never':
       return false
     case 'on success':

@@ -1,5 +1,7 @@
 /** The watchdog: renewal, deadlines, and what a late tick or a late reply may do. */
 import { expect, it } from 'vitest'
+import { isCheck } from '../../../../src/engine/grants.js'
+import { FREE } from '../../../../src/engine/model/state.js'
 import { LeaseLostError, NotHeldError } from '../../../../src/errors.js'
 import {
   lockInOtherProcess,
@@ -156,3 +158,43 @@ it.each([30_000, 3_600_000])(
     expect(signal.aborted).toBe(true)
   },
 )
+
+it('fixed leases of any length are checked in one command, which is retried after a failure', async () => {
+  const { clock, lock, engine, store } = runtimeFixture()
+  const [kept, gone] = [
+    await lock('kept').acquire({ leaseTime: 60_000 }),
+    await lock('gone').acquire({ leaseTime: 90_000 }),
+  ]
+  const { signal } = gone
+  store.write('gone', FREE)
+  engine.interceptor = () => unavailable('not-applied')
+  await clock.advance(10_000)
+  engine.interceptor = (_, run) => run()
+  expect(signal.aborted).toBe(false)
+  await clock.advance(1_000)
+  expect(signal.reason).toMatchObject({ reason: 'stolen' })
+  expect(kept.remaining).toBeLessThan(49_000)
+  const check = { ttlMs: 0, holds: [expect.anything(), expect.anything()] }
+  expect(engine.requests.filter(({ op }) => op === 'lock.renew')).toMatchObject([check, check])
+})
+
+it('a lease is checked after extend() has ended its renewal', async () => {
+  const { clock, lock, store } = runtimeFixture()
+  const lease = await lock().acquire()
+  const { signal } = lease
+  await lease.extend(600_000)
+  store.write('x', FREE)
+  await clock.advance(10_000)
+  expect(signal.reason).toMatchObject({ reason: 'stolen' })
+})
+
+it('an unanswered check does not delay the renewal of a nested lease', async () => {
+  const { clock, lock, engine } = runtimeFixture()
+  const within = await lock().acquire({ leaseTime: 11_000 })
+  engine.interceptor = (operation, run, delivery) =>
+    isCheck(operation) ? neverReply(operation, run, delivery) : run()
+  await clock.advance(10_000)
+  const nested = await lock().acquire({ within, leaseTime: 900, renew: true })
+  await clock.advance(5_000)
+  expect(nested.held).toBe(true)
+})

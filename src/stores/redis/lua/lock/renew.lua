@@ -1,5 +1,6 @@
 -- Extends the TTL of each lock that its owner still holds. Never creates a key and never shortens a TTL. Returns one
 -- result per lock: 1 if renewed, 0 if the key is gone, -1 if the key exists without this owner.
+-- A ttlMs of 0 changes nothing.
 -- KEYS: locks...
 -- ARGV: ttlMs:integer, owners:string...
 -- RETURNS: results:integer...
@@ -8,7 +9,7 @@ local results = {}
 for i, lock in ipairs(KEYS) do
   local held = redis.pcall('hexists', lock, ARGV[i + 1])
   if held == 1 then
-    if redis.call('pttl', lock) < ttlMs then
+    if ttlMs > 0 and redis.call('pttl', lock) < ttlMs then
       redis.call('pexpire', lock, ARGV[1])
     end
     results[i] = 1

@@ -1,5 +1,6 @@
 -- Extends the leases of several owners' permits. Never creates a permit and never shortens a lease. Returns one result
 -- per owner: 1 if renewed, 0 if any of its permits is gone, -1 if the key cannot be read.
+-- A ttlMs of 0 changes nothing.
 -- KEYS: leases...
 -- ARGV: nowMs:integer, ttlMs:integer, owners:string...
 -- RETURNS: results:integer...
@@ -17,7 +18,7 @@ for i, leases in ipairs(KEYS) do
       results[i] = -1
     elseif not score or tonumber(score) <= earlierNowMs then
       results[i] = math.min(results[i], 0)
-    elseif tonumber(score) < expiresAtMs then
+    elseif tonumber(ARGV[2]) > 0 and tonumber(score) < expiresAtMs then
       zaddArgs[#zaddArgs + 1] = expiresAtMs
       zaddArgs[#zaddArgs + 1] = id
     end

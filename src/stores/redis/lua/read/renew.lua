@@ -1,5 +1,6 @@
 -- Extends the TTL of each listed reader's hold keys and of its lock. Never creates a key and never shortens a TTL.
 -- Returns one result per reader: 1 if renewed, 0 if the lock is gone, -1 if the lock exists without this reader.
+-- A ttlMs of 0 changes nothing.
 -- KEYS: locks...
 -- ARGV: ttlMs:integer, owners:string...
 -- RETURNS: results:integer...
@@ -9,7 +10,7 @@ local ttlMs = tonumber(ARGV[1])
 
 local function extendTtl(key, try)
   local remainingMs = try('pttl', key)
-  if type(remainingMs) == 'number' and remainingMs < ttlMs and remainingMs ~= -2 then
+  if ttlMs > 0 and type(remainingMs) == 'number' and remainingMs < ttlMs and remainingMs ~= -2 then
     redis.call('pexpire', key, ARGV[1])
   end
   return remainingMs ~= -2

@@ -153,6 +153,18 @@ test("a nested lease counts no vote that its outer lease's late reacquisition re
   expect(taken()).toEqual(GONE)
 })
 
+test('a red lock with a fixed lease reacquires a lost member, and learns when it has lost the majority', async () => {
+  const { clock, lease, lose, taken } = await heldRedLock({ leaseTime: 600_000 })
+  const { signal } = lease
+  lose(1)
+  await clock.advance(PERIOD_MS + 10)
+  expect(taken()).toEqual([true, true, true])
+  lose(0)
+  lose(2)
+  await clock.advance(PERIOD_MS)
+  expect(signal.reason).toMatchObject({ reason: 'stolen' })
+})
+
 test('a red lock stores its minHold on every member, also on one that it has reacquired', async () => {
   const { clock, stores, lose } = await heldRedLock({ minHold: 600_000 })
   lose(1)
