@@ -1,7 +1,9 @@
 import type { LatchInspectReply } from '../../engine/operations/latch.js'
 
 /** How long before the expiry the waiters begin to read the count more often. */
-const APPROACH_MS = 400
+const APPROACH_MS = 1_000
+/** The longest time between those reads. */
+const LONGEST_STEP_MS = 200
 /** Below this TTL, the next read is at the expiry itself. */
 const SHORTEST_STEP_MS = 20
 /**
@@ -51,5 +53,7 @@ export class LatchExpiry {
 /** Returns when to read a latch again because of its TTL, or -1 if it has none. The steps halve towards the expiry. */
 export function nextReadInMs(reply: LatchInspectReply): number {
   const ttlMs = reply.outcome === 'counted' ? reply.ttlMs : -1
-  return ttlMs < SHORTEST_STEP_MS ? ttlMs : Math.max(ttlMs - APPROACH_MS, ttlMs / 2)
+  return ttlMs < SHORTEST_STEP_MS
+    ? ttlMs
+    : Math.max(ttlMs - APPROACH_MS, Math.min(ttlMs / 2, LONGEST_STEP_MS))
 }

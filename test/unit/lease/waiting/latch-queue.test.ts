@@ -297,7 +297,7 @@ describe('a latch with a TTL', () => {
   it.for([0, 500])('rejects at the expiry, if reads take %i ms', async (delayMs) => {
     const { end, polls, runtime } = await nearExpiry(delayMs)
     expect(await end()).toMatchObject(EXPIRED)
-    expect(polls()).toBeLessThan(TTL_MS / 5_000 + 12)
+    expect(polls()).toBeLessThan(TTL_MS / 5_000 + 16)
     expect(runtime.stats()).toEqual(IDLE)
   })
 
