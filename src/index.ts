@@ -71,6 +71,7 @@ export {
   type LossReason,
   type MemberResult,
   type SeenHolder,
+  type TimeoutCause,
   type UnavailableWhy,
 } from './errors.js'
 export type { Identity, IdentityOptions } from './identity.js'

@@ -1,11 +1,11 @@
 import { abbreviate } from '../util/abbreviate.js'
-import { WaitTimeoutError } from '../errors.js'
 import type { Lease } from '../lease/hold/lease.js'
 import { Busy } from '../lease/waiting/lock-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { waitTimeOf, type AcquireOptions } from '../options/options.js'
 import type { TryUsingResult, UnderLease } from './lock.js'
 import { parseUsingArguments, runWithLease, type RunnableLease } from './run-with-lease.js'
+import { waitTimeoutError } from './wait-timeout.js'
 import { printAs } from '../util/print-as.js'
 
 /**
@@ -42,7 +42,7 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
       extraArgument,
     )
     const waitTimeMs = waitTimeOf(options, this.runtime.settings)
-    const lease = this.leaseOrThrow(await this.acquireLease(options, false), waitTimeMs)
+    const lease = this.leaseOrThrow(await this.acquireLease(options, false), waitTimeMs, options?.within)
     return this.runAndRelease(lease, callback, waiveMinHoldOnError)
   }
 
@@ -74,18 +74,9 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
    * Returns the lease of a successful acquire, or throws if the lock stayed busy for `waitTimeMs`.
    * @throws WaitTimeoutError
    */
-  protected leaseOrThrow(result: H | Busy, waitTimeMs: number): H {
-    if (!(result instanceof Busy)) return result
-    const { blocker, isReserved } = result
-    if (isReserved)
-      throw new WaitTimeoutError(
-        this.name,
-        waitTimeMs,
-        `Lock '${this.name}' is still reserved for an earlier caller`,
-      )
-    const holderDescription =
-      blocker === undefined ? undefined : this.runtime.holderInfoCache.describe(blocker.holder)
-    throw new WaitTimeoutError(this.name, waitTimeMs, blocker && { ...blocker, who: holderDescription })
+  protected leaseOrThrow(result: H | Busy, waitTimeMs: number, within?: object): H {
+    if (result instanceof Busy) throw waitTimeoutError(result, { lock: this, waitTimeMs, within })
+    return result
   }
 
   /**

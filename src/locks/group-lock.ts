@@ -38,7 +38,7 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
     checkArguments('acquire', options, extraArgument)
     // Read `waitTime` before waiting, because the caller may modify the options object during the wait.
     const waitTimeMs = waitTimeOf(options, this.runtime.settings)
-    return this.leaseOrThrow(await this.acquireLease(options, false), waitTimeMs)
+    return this.leaseOrThrow(await this.acquireLease(options, false), waitTimeMs, options?.within)
   }
 
   async tryAcquire(options?: AcquireOptions, extraArgument?: unknown): Promise<L | null> {

@@ -72,7 +72,7 @@ export abstract class BaseSemaphore<Grant extends RunnableLease, Options extends
     const problem = result.isReserved
       ? 'still has its free permits reserved for an earlier caller'
       : this.describeShortage(request.permits, result)
-    throw new WaitTimeoutError(this.name, waitTimeMs, `Semaphore '${this.name}' ${problem}`)
+    throw new WaitTimeoutError(this.name, waitTimeMs, { problem: `Semaphore '${this.name}' ${problem}` })
   }
 }
 

@@ -147,7 +147,9 @@ export class CountDownLatchImpl implements CountDownLatch {
     if (await this.#wait(waiter)) return
     const { waitTimeMs } = waiter.options
     const remainingText = waiter.count === undefined ? '' : `, with ${String(waiter.count)} to go,`
-    throw new WaitTimeoutError(this.name, waitTimeMs, `Latch '${this.name}' is still closed${remainingText}`)
+    throw new WaitTimeoutError(this.name, waitTimeMs, {
+      problem: `Latch '${this.name}' is still closed${remainingText}`,
+    })
   }
 
   async tryWait(options?: WaitOptions, extraArgument?: unknown): Promise<boolean> {

@@ -13,7 +13,10 @@ import {
 } from '../../src/index.js'
 
 test('isHoldfastError() narrows an error to the class with the given code', () => {
-  const error: unknown = new WaitTimeoutError('job', 100, { holder: 'a:1', ttlMs: 5 })
+  const error: unknown = new WaitTimeoutError('job', 100, {
+    problem: "Lock 'job' is still held",
+    holder: { holder: 'a:1', ttlMs: 5 },
+  })
   expect(isHoldfastError(error, 'HOLDFAST_CLOSED')).toBe(false)
   // @ts-expect-error There is no such code.
   expect(isHoldfastError(error, 'HOLDFAST_TIMEOUT')).toBe(false)

@@ -9,7 +9,10 @@ const loggedValue = (value: unknown) => logged(new LeaseLostError('job', 'stolen
 
 describe('a Holdfast error serialised as JSON', () => {
   test('has its name, code, message and own fields, but no stack', () => {
-    const error = new WaitTimeoutError('job', 100, { holder: 'a:1', ttlMs: 5 })
+    const error = new WaitTimeoutError('job', 100, {
+      problem: "Lock 'job' is still held",
+      holder: { holder: 'a:1', ttlMs: 5 },
+    })
     expect(logged(error)).toEqual({
       name: 'WaitTimeoutError',
       code: 'HOLDFAST_WAIT_TIMEOUT',

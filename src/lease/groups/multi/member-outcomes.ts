@@ -4,6 +4,17 @@ import type { ServerFailure } from '../../commands/failures.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { Outage, UNRESPONSIVE_AFTER_MS } from '../../waiting/outage.js'
+import type { GroupMember } from '../member.js'
+
+/** The refusal of one member of a multi-lock. */
+export class BusyMember extends Busy {
+  readonly member: GroupMember
+
+  constructor({ blocker, retryPlan, isReserved }: Busy, member: GroupMember) {
+    super(blocker, retryPlan, isReserved)
+    this.member = member
+  }
+}
 
 /** Follows the requests of one multi-lock call, to tell whether a busy lock or a failed server has stopped it. */
 export class MemberOutcomes {
@@ -35,11 +46,11 @@ export class MemberOutcomes {
     this.#call.failingSinceMs = undefined
   }
 
-  recordRefusal(refusal: Busy): void {
+  recordRefusal(refusal: Busy, member: GroupMember): void {
     // A request that timed out behind another caller of this process may have heard nothing from the store.
     if (this.#wasCutShort && refusal.blocker === undefined && refusal.retryPlan === undefined) return
     this.recordReply()
-    this.#lastRefusal = refusal
+    this.#lastRefusal = new BusyMember(refusal, member)
     if (!this.#call.overdue) beginWait(this.#runtime, this.#call, refusal.blocker)
   }
 
