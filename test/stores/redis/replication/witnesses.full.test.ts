@@ -133,13 +133,13 @@ describe('with Sentinels', { timeout: 120_000 }, () => {
     const primary = await group.primary()
     await primary.send('DEBUG', 'POPULATE', 200)
     await writeThrough(primary, 2, 'SET', 'confirmed', 1)
-    const loading = await startRedis({
-      args: ['--replicaof', `127.0.0.1 ${String(primary.port)}`, '--key-load-delay', '500000'],
-    })
+    const loading = await startRedis({ args: ['--key-load-delay', '500000'] })
     onTestFinished(async () => {
       await loading.kill()
       await loading.stop()
     })
+    // A server that is loading answers nothing, so it must have started first.
+    await loading.send('REPLICAOF', '127.0.0.1', primary.port)
     await waitForReplicas(primary, 3)
     const holdfast = await open('ioredis 6', endpointOf(group), { commandTimeout: 30_000 })
     expect(await holdfast.lock('a').tryUsing(() => 'ran')).toMatchObject({ value: 'ran' })
