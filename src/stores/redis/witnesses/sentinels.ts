@@ -12,7 +12,7 @@ import type { Question, Testimony, Witness } from './witness.js'
 const MAX_CONTACT_AGE_MS = 4_000
 
 /** The question to the Sentinels. */
-export interface SentinelQuestion extends Pick<Question, 'prompt' | 'known'> {
+export interface SentinelQuestion extends Pick<Question, 'inSync' | 'prompt' | 'known'> {
   /** The `run_id` of the server that the client takes for the primary. */
   readonly runId: string
   /** How many Sentinels the client was configured with. */
@@ -21,13 +21,13 @@ export interface SentinelQuestion extends Pick<Question, 'prompt' | 'known'> {
 
 /** Decides how many replicas could take over. Any Sentinel can name a replica, but it takes half of them to write one off. */
 export function judgeSentinels(views: readonly SentinelView[], question: SentinelQuestion): Testimony {
-  const { prompt, runId, sentinelCount } = question
+  const { prompt, sentinelCount } = question
   const named = Math.max(...views.map(({ replicas }) => countServers(replicas)))
   // A Sentinel that has been reset names too few.
   const known = Math.max(named, question.known)
   if (prompt >= known) return { known, promotable: known }
   const counts = views
-    .map((view) => countPromotable(view, runId) ?? known)
+    .map((view) => countPromotable(view, question) ?? known)
     .sort((left, right) => left - right)
   const promotable = counts[halfOf(sentinelCount) - 1] ?? known
   return { known: promotable <= prompt ? named : known, promotable }
@@ -63,7 +63,10 @@ function halfOf(count: number): number {
 }
 
 /** Counts the replicas that one Sentinel cannot write off. Returns undefined if it cannot vouch for the server `runId`. */
-function countPromotable({ primary, replicas, peers }: SentinelView, runId: string): number | undefined {
+function countPromotable(
+  { primary, replicas, peers }: SentinelView,
+  { runId, inSync }: SentinelQuestion,
+): number | undefined {
   // Any other flag means that the primary seems down, or that a failover has begun.
   const isSettled = primary.get('runid') === runId && primary.get('flags') === 'master'
   const contactAgeMs = Math.max(Number(primary.get('last-ok-ping-reply')), peerContactAgeMs(peers))
@@ -74,7 +77,17 @@ function countPromotable({ primary, replicas, peers }: SentinelView, runId: stri
     const silentMs = Math.max(Number(replica.get('last-ok-ping-reply')), linkDownMs)
     return replica.get('runid') !== runId && !wasNeverLinked && silentMs <= contactAgeMs + SILENCE_MARGIN_MS
   }
-  return countServers(replicas.filter(isPromotable))
+  const candidates = replicas.filter(isPromotable)
+  // A replica that restarts with its first configuration follows a former primary, and Sentinels leave it there for
+  // minutes. If no replica uses the address that the Sentinels have for the primary, the primary has a second one.
+  const followers = countServers(candidates.filter((replica) => follows(replica, primary)))
+  return Math.min(countServers(candidates), followers === 0 ? Infinity : Math.max(followers, inSync))
+}
+
+function follows(replica: InfoFields, primary: InfoFields): boolean {
+  return (
+    replica.get('master-host') === primary.get('ip') && replica.get('master-port') === primary.get('port')
+  )
 }
 
 /**
@@ -117,10 +130,10 @@ export class SentinelWitness implements Witness {
     this.#onReplaced = onReplaced
   }
 
-  async ask({ info, prompt, known }: Question): Promise<Testimony | 'absent' | 'silent'> {
+  async ask({ info, inSync, prompt, known }: Question): Promise<Testimony | 'absent' | 'silent'> {
     const runId = info.get('run_id')
     if (runId === undefined) return 'absent'
-    const question = { runId, prompt, known, sentinelCount: this.#links.length }
+    const question = { runId, inSync, prompt, known, sentinelCount: this.#links.length }
     const answers = await this.#collectViews(question)
     let { views } = answers
     if (question.sentinelCount - answers.refusals < halfOf(question.sentinelCount)) return 'absent'

@@ -146,6 +146,20 @@ describe('with Sentinels', { timeout: 120_000 }, () => {
     expect(await primary.send('INFO', 'replication')).toContain('state=online,offset=0')
   })
 
+  test('a replica that follows another replica is written off', async () => {
+    await using group = await startSentinelGroup({ noFailover: true })
+    const [primary, first, second] = group.data
+    assert(primary !== undefined && first !== undefined && second !== undefined)
+    // For this long, Sentinels leave a replica with the server that it follows.
+    for (const sentinel of group.sentinels)
+      await sentinel.send('SENTINEL', 'SET', PRIMARY_NAME, 'failover-timeout', 600_000)
+    const holdfast = await open('ioredis 6', endpointOf(group))
+    await holdfast.lock('first').using(PATIENT, () => undefined)
+    await second.send('REPLICAOF', '127.0.0.1', first.port)
+    await untilListed(primary, 1)
+    expect((await holdfast.lock('free').acquire(PATIENT)).held).toBe(true)
+  })
+
   test('that have never answered Holdfast, the rule for one address applies', async () => {
     await using group = await startSentinelGroup({ noFailover: true })
     const holdfast = await open('node-redis 6', endpointOf(group))

@@ -18,8 +18,8 @@ const changed = (fields: InfoFields | undefined, changes: Record<string, string>
   new Map([...(fields ?? []), ...Object.entries(changes)])
 
 function questionOf(scene: Scene, known = 0) {
-  const { info, prompt } = readingOf(scene)
-  return { runId: info.get('run_id') ?? '', prompt, known, sentinelCount: 3 }
+  const { info, inSync, prompt } = readingOf(scene)
+  return { runId: info.get('run_id') ?? '', inSync, prompt, known, sentinelCount: 3 }
 }
 
 describe.each(RECORDINGS)('the Sentinels of $server', ({ sentinels }) => {
@@ -86,6 +86,22 @@ describe.each(RECORDINGS)('the Sentinels of $server', ({ sentinels }) => {
     },
   )
 
+  test('write off a replica that follows another server, once the primary no longer lists it', () => {
+    const healthy = viewOf(sentinels.healthy)
+    const promotableWith = (inSync: number, ...upstreams: readonly Record<string, string>[]) => {
+      const view = {
+        ...healthy,
+        replicas: healthy.replicas.map((one, at) => changed(one, upstreams[at] ?? {})),
+      }
+      return judgeSentinels([view, view], { ...questionOf(sentinels.healthy), inSync, prompt: 1 }).promotable
+    }
+    const byName = { 'master-host': 'redis-0' }
+    expect([promotableWith(1, { 'master-port': '1' }), promotableWith(1, byName)]).toEqual([1, 1])
+    expect(promotableWith(2, byName)).toBe(2)
+    // A name that every replica uses is the primary's.
+    expect(promotableWith(1, byName, byName)).toBe(2)
+  })
+
   test('ignore peers that were replaced one by one, but not peers that fell silent together', () => {
     const withSilentPeers = (...ages: readonly number[]) => ({
       ...dead,
@@ -119,7 +135,7 @@ describe.each(RECORDINGS)('the Sentinels of $server', ({ sentinels }) => {
 test('malformed replies of the Sentinels write off nothing', () => {
   fc.assert(
     fc.property(fc.array(fc.jsonValue(), { maxLength: 3 }), (replies) => {
-      const question = { runId: 'a', prompt: 0, known: 2, sentinelCount: 1 }
+      const question = { runId: 'a', inSync: 0, prompt: 0, known: 2, sentinelCount: 1 }
       expect(judgeSentinels([parseSentinelView(replies)], question).promotable).toBeGreaterThanOrEqual(2)
     }),
     { seed: 1 },
