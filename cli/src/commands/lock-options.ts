@@ -17,8 +17,12 @@ export interface LeaseFlags {
   readonly grace?: number
 }
 
-/** The lease on a lock or on a semaphore permit. */
-export type AnyLease = Lease | PermitLease
+/** A lock or semaphore permit that `run` holds. */
+export interface Grant {
+  readonly lease: Lease | PermitLease
+  /** Present with `--min-hold`. Call it at the end: it frees the lock at once unless the command has started. */
+  readonly settleMinHold?: (hasStarted: boolean) => Promise<void>
+}
 
 /** The minimum for `--lease`. A shorter lease could expire before a busy machine has renewed it. */
 const MIN_LEASE_S = 2
@@ -43,7 +47,7 @@ export function parseLeaseTimes({ lease, grace }: LeaseFlags): {
 }
 
 /** Acquires the lock or permit that the flags select. @throws the errors of `acquire` */
-export function acquireSelected(
+export async function acquireSelected(
   holdfast: Holdfast,
   name: string,
   {
@@ -51,11 +55,27 @@ export function acquireSelected(
     waitMs,
     signal,
   }: { readonly kind: LockKindOptions; readonly waitMs: number | undefined; readonly signal: AbortSignal },
-): Promise<AnyLease> {
+): Promise<Grant> {
   const { permits, minHold = 0 } = kind
   const waitOptions = { waitTime: waitMs, signal }
-  if (permits !== undefined) return holdfast.permitSemaphore(name, { permits }).acquire(waitOptions)
-  return selectLock(holdfast, name, kind).acquire({ ...waitOptions, minHold: minHold * SECOND_MS })
+  if (permits !== undefined)
+    return { lease: await holdfast.permitSemaphore(name, { permits }).acquire(waitOptions) }
+  const lock = selectLock(holdfast, name, kind)
+  if (minHold === 0) return { lease: await lock.acquire(waitOptions) }
+  // Only a failed callback of `using` can cancel a minimum hold.
+  const options = { ...waitOptions, minHold: minHold * SECOND_MS, minHoldOnError: false }
+  return new Promise((resolve, reject) => {
+    const untilEnded = (lease: Lease): Promise<void> =>
+      new Promise((keep, cancel) => {
+        const settleMinHold = async (hasStarted: boolean): Promise<void> => {
+          if (hasStarted) return keep()
+          cancel(new Error('The command did not start'))
+          await released
+        }
+        resolve({ lease, settleMinHold })
+      })
+    const released = lock.using(options, untilEnded).catch(reject)
+  })
 }
 
 /** Returns the lock that the command-line flags select, such as a fair lock or a read lock. */

@@ -7,9 +7,15 @@ import { isInteractive, log } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { enclosingOwners, ParentWatch } from '../running/nesting.js'
 import { monotonicMs } from '../running/protocol.js'
-import { supervise, wasAskedToEnd } from '../running/supervise.js'
+import { checkStartable } from '../running/startable.js'
+import {
+  supervise,
+  wasAskedToEnd,
+  type CommandOutcome,
+  type SupervisedCommand,
+} from '../running/supervise.js'
 import { adviseOnLockKind, describeHolders, isHeldByOwners } from './holders.js'
-import { acquireSelected, type AnyLease, type LockKindOptions } from './lock-options.js'
+import { acquireSelected, type Grant, type LockKindOptions } from './lock-options.js'
 import { runTick, type TickOptions } from './run-tick.js'
 import { exitCodeOf, prepareCommand, type HolderOptions, type CommandArgv } from './wrapped-command.js'
 
@@ -53,10 +59,9 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
     interruptible(async (signal) => {
       if (isTick)
         return runTick(holdfast, name, { ...options, signal, supervised: { ...command, maxHoldMs } })
-      const lease = await acquire(holdfast, name, { ...options, signal, deadlineMs })
-      signal.throwIfAborted()
+      const grant = await acquire(holdfast, name, { ...options, signal, deadlineMs })
       const stayUntilMs = monotonicMs() + (minHold ?? 0) * SECOND_MS + STAY_MARGIN_MS
-      const commandOutcome = await supervise(lease, { ...command, maxHoldMs })
+      const commandOutcome = await runCommand(grant, { ...command, maxHoldMs }, signal)
       // On ZooKeeper, a lock cannot outlast its holder's session.
       const stays = stay ?? ((minHold ?? 0) > 0 && describeAddress(options.url).store === 'zookeeper')
       if (stays && !commandOutcome.lost && !wasAskedToEnd(commandOutcome)) await stayUntil(stayUntilMs)
@@ -70,6 +75,22 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
   return exitCodeOf(name, outcome)
 }
 
+async function runCommand(
+  { lease, settleMinHold }: Grant,
+  command: SupervisedCommand,
+  signal: AbortSignal,
+): Promise<CommandOutcome> {
+  let hasStarted = false
+  try {
+    signal.throwIfAborted()
+    // The shell that starts a command reports a missing interpreter only as the command's own exit code.
+    if (settleMinHold !== undefined) checkStartable([command.file, ...command.args])
+    return await supervise(lease, { ...command, onStart: () => (hasStarted = true) })
+  } finally {
+    await settleMinHold?.(hasStarted)
+  }
+}
+
 /**
  * Keeps the process running until `endMs`, as the `--stay` option requests. A signal ends the wait early
  * without changing the exit code.
@@ -79,9 +100,9 @@ function stayUntil(endMs: number): Promise<void> {
   return interruptible((signal) => sleep(remainingStayMs, undefined, { signal }).catch(() => undefined))
 }
 
-async function acquire(holdfast: Holdfast, name: string, request: AcquireRequest): Promise<AnyLease> {
+async function acquire(holdfast: Holdfast, name: string, request: AcquireRequest): Promise<Grant> {
   const { signal, deadlineMs, conflictExitCode } = request
-  const tryAcquireWithin = (waitMs: number, waitSignal = signal): Promise<AnyLease | undefined> =>
+  const tryAcquireWithin = (waitMs: number, waitSignal = signal): Promise<Grant | undefined> =>
     acquireSelected(holdfast, name, { kind: request, waitMs, signal: waitSignal }).catch((error: unknown) => {
       if (error instanceof WaitTimeoutError) return undefined
       throw error
@@ -92,8 +113,8 @@ async function acquire(holdfast: Holdfast, name: string, request: AcquireRequest
     conflictExitCode,
   )
   if (enclosingOwners().length > 0) {
-    const lease = await tryAcquireWithin(0)
-    if (lease !== undefined) return lease
+    const grant = await tryAcquireWithin(0)
+    if (grant !== undefined) return grant
     await unlessAborted(signal, parents.check())
   }
   const waitSignal = AbortSignal.any([signal, parents.start()])
@@ -103,11 +124,11 @@ async function acquire(holdfast: Holdfast, name: string, request: AcquireRequest
     if (verbose) log(`Waiting for ${quoted(name)}`)
   }, REPORT_WAIT_AFTER_MS)
   const waitMs = Math.max(0, Math.ceil(deadlineMs - monotonicMs()))
-  const lease = await tryAcquireWithin(waitMs, waitSignal).finally(() => {
+  const grant = await tryAcquireWithin(waitMs, waitSignal).finally(() => {
     clearTimeout(waitMessageTimer)
     parents.stop()
   })
-  if (lease !== undefined) return lease
+  if (grant !== undefined) return grant
   if (!verbose) throw new Exit(conflictExitCode, '')
   const holders = await unlessAborted(signal, describeHolders(holdfast, name, request))
   const lockStatusText = holders === undefined ? 'busy' : `still held by ${holders}`

@@ -86,7 +86,9 @@ function addLockCommands(holdfast: Command): void {
       ...UNAVAILABLE_EXIT,
     },
     load: async () => (await import('../commands/free.js')).free,
-  }).option('-y, --yes', 'do not ask for confirmation')
+  })
+    .option('-y, --yes', 'do not ask for confirmation')
+    .option('--permit <id>', 'free only this permit of a semaphore; show prints the ids')
   addSimpleCommand(holdfast, {
     usage: 'observe <name>',
     description: 'print the current leader and each change',

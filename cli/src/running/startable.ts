@@ -1,4 +1,4 @@
-/** Finds out before a tick is claimed that this host cannot start its command. */
+/** Finds out that this host cannot start a command, so that it leaves a tick or a minimum hold to other hosts. */
 import { spawnSync } from 'node:child_process'
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { join } from 'node:path'

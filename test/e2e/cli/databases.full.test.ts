@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { startPostgres } from '../../support/databases/postgres.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
+import { expectOnePermitFreed } from './free-permit.js'
 import { startHoldfast, holdfast } from './shell.js'
 
 let server: DatabaseServer
@@ -22,6 +23,8 @@ test('on PostgreSQL, `holdfast ls` lists the lock that `holdfast run` holds, and
   expect(await type('free', '--yes', 'busy')).toMatchObject({ code: 0 })
   expect(await holder.ended).toMatchObject({ code: 76 })
 })
+
+test('on PostgreSQL, `holdfast free --permit` frees one permit', () => expectOnePermitFreed(server.url))
 
 test('on PostgreSQL, `holdfast run` creates the schema of --table, and commands that only read do not', async () => {
   const table = ['--table', 'locks.holdfast_locks']

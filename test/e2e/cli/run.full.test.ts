@@ -59,6 +59,21 @@ describe('holdfast run', () => {
     expect(await run('cron', '-n', '--', 'true')).toMatchObject({ code: 1 })
   })
 
+  test.each([
+    [127, ['--', 'no-such-program']],
+    [127, ['-c', 'no-such-program --flag']],
+    [126, ['--', '/dev/null']],
+  ])('does not keep the lock for --min-hold if the command never starts: %i, %j', async (code, argv) => {
+    const name = `unstarted:${argv.join('')}`
+    expect(await run(name, '--min-hold', '60', ...argv)).toMatchObject({ code })
+    expect(await run(name, '-n', '--', 'true')).toMatchObject({ code: 0 })
+  })
+
+  test('keeps the lock for --min-hold if the command has started and failed', async () => {
+    expect(await run('failed', '--min-hold', '60', '-c', 'exit 127')).toMatchObject({ code: 127 })
+    expect(await run('failed', '-n', '--', 'true')).toMatchObject({ code: 1 })
+  })
+
   test('with --every, runs once in a window, and reports only a run that is skipped for overlap', async () => {
     // With windows of 100 years the tick is the epoch, so any tick of a shorter window is later.
     const first = startHoldfast(
