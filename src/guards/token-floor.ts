@@ -1,7 +1,5 @@
 import { StaleTokenError } from '../errors.js'
-import { describeValue } from '../util/errors.js'
-import { warnOfInvisibleCharacter } from '../util/invisible-characters.js'
-import { assertString } from '../options/option-checks.js'
+import { tokenOf, type GuardedLease } from './fence.js'
 
 /**
  * Stops a stale lock holder from accessing a resource that is managed by a single process.
@@ -39,9 +37,10 @@ export class TokenFloor {
   }
 
   /**
-   * Checks a fencing token before an access. The token is accepted if it is at least as high as every earlier
-   * one, and then becomes the new `floor`.
+   * Checks a lease or its fencing token before an access. The token is accepted if it is at least as high as
+   * every earlier one, and then becomes the new `floor`.
    * @throws StaleTokenError if the token is lower than the floor
+   * @throws LeaseLostError or NotHeldError if the lease is known to have ended
    * @throws TypeError or RangeError if the token is not an integer from 1 to 2^53−1
    * @example
    * ```ts
@@ -50,26 +49,9 @@ export class TokenFloor {
    * floor.pass(7) // Throws StaleTokenError.
    * ```
    */
-  pass(token: number): void {
-    if (checkToken(token) < this.#highestToken)
-      throw new StaleTokenError(this.resource, token, this.#highestToken)
+  pass(leaseOrToken: GuardedLease | number): void {
+    const token = tokenOf(leaseOrToken)
+    if (token < this.#highestToken) throw new StaleTokenError(this.resource, token, this.#highestToken)
     this.#highestToken = token
   }
-}
-
-/** Validates a fencing token: an integer from 1 to 2^53−1. @throws TypeError or RangeError */
-export function checkToken(token: unknown): number {
-  if (typeof token !== 'number')
-    throw new TypeError(`A token must be a number, but is ${describeValue(token)}`)
-  if (Number.isSafeInteger(token) && token > 0) return token
-  throw new RangeError(`A token must be a whole number from 1 to 2^53−1, but is ${String(token)}`)
-}
-
-/** Validates the name of a guarded resource. @throws TypeError or RangeError */
-export function checkResource(name: unknown): string {
-  assertString(name, "The guarded resource's name")
-  if (name === '' || !name.isWellFormed())
-    throw new RangeError(`The guarded resource's name must be valid Unicode and not empty`)
-  warnOfInvisibleCharacter(name)
-  return name
 }

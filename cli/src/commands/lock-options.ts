@@ -68,9 +68,11 @@ export async function acquireSelected(
     const untilEnded = (lease: Lease): Promise<void> =>
       new Promise((keep, cancel) => {
         const settleMinHold = async (hasStarted: boolean): Promise<void> => {
-          if (hasStarted) return keep()
-          cancel(new Error('The command did not start'))
-          await released
+          if (hasStarted) keep()
+          else {
+            cancel(new Error('The command did not start'))
+            await released
+          }
         }
         resolve({ lease, settleMinHold })
       })

@@ -1,5 +1,5 @@
 /** Gives odd names to each kind of object, and prints the warnings. Their limit applies to the whole process. */
-import { checkResource } from '../../../src/guards/token-floor.js'
+import { checkResource } from '../../../src/guards/fence.js'
 import { connect } from '../../../src/index.js'
 
 process.on('warning', ({ message, code }: NodeJS.ErrnoException) => console.log(`${code} ${message}`))

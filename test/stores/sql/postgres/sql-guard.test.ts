@@ -84,6 +84,22 @@ const staleTokenError = (token: number, seen: number) => ({
 })
 
 describe('SqlGuard on PostgreSQL', () => {
+  test("refuses a multi-lock's lease once one member has a newer holder, who uses a name and a token", async () => {
+    await using holdfast = createHoldfast('memory:')
+    const account = holdfast.fencedLock(resource)
+    await using lease = await holdfast.multiLock([account, holdfast.fencedLock('account:1')]).acquire()
+    await guard.seal(queryOn(a), lease)
+    await expect(guard.check(queryOn(a), lease)).rejects.toThrow('no transaction is open')
+    await a.query('BEGIN')
+    await guard.check(queryOn(a), lease)
+    await a.query('COMMIT')
+    await account.forceRelease()
+    await using next = await account.acquire()
+    await sealAndRead(b, next.token)
+    await a.query('BEGIN')
+    await expect(guard.check(queryOn(a), lease)).rejects.toMatchObject({ resource, floor: next.token })
+  })
+
   test('lets the holder read and write repeatedly with the same token', async () => {
     expect(await sealAndRead(a, 1)).toBe(100)
     await checkAndWrite(a, 1, 90)

@@ -20,10 +20,10 @@ test('confirm() runs no statement on a store without transactions, and the lease
   expect(lease.held).toBe(true)
 })
 
-const KINDS = {
+const KINDS: Record<string, (holdfast: Holdfast) => ExclusiveLock> = {
   lock: (holdfast) => holdfast.lock('a'),
   multiLock: (holdfast) => holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]),
-} satisfies Record<string, (holdfast: Holdfast) => ExclusiveLock>
+}
 
 describe.each(Object.entries(KINDS))('confirm() of a %s on the memory store', (_kind, lockOf) => {
   const query = (): Promise<never> => Promise.reject(new Error('the query ran'))
