@@ -462,6 +462,7 @@ export function mayRemain(locks: readonly LockSpec[], { key, ttlMs, value }: Rem
   if (key.startsWith(HAND_OVER_PREFIX) || key.includes(`{${HAND_OVER_PREFIX}`)) return true
   return locks.some(({ name, kind, permits }) => {
     if (kind === 'permits' && key === name) return ttlMs < 0 && value === String(permits)
+    if (kind === 'permits' && key === `holdfast_request:{${name}}:option`) return ttlMs < 0
     if (kind === 'fenced' && key === `redisson_lock_token:{${name}}`) return ttlMs < 0
     const tombstonePrefix = kind === 'mutex' ? 'holdfast_mutex_tombstone' : 'redisson_unlock_latch'
     return key.startsWith(`${tombstonePrefix}:{${name}}:`) && ttlMs >= 0

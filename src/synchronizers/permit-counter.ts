@@ -40,19 +40,26 @@ export interface SemaphoreConfig {
   readonly configuredPermits: number | undefined
 }
 
+/** The total of a permit semaphore, as the store reported it. */
+export interface StoredTotal {
+  readonly totalPermits: number
+  /** Whether it is another caller's `permits` option. */
+  readonly followsOtherOption: boolean
+}
+
 /** Warns, once per semaphore, if its total differs from the `permits` option. */
 export function warnIfTotalDiffers(
   runtime: LockRuntime,
   { displayName, configuredPermits }: SemaphoreConfig,
-  storedTotal: number,
+  { totalPermits, followsOtherOption }: StoredTotal,
 ): void {
-  if (configuredPermits === undefined || configuredPermits === storedTotal) return
-  warnOnce(
-    runtime,
-    displayName,
-    () =>
-      `${describeMismatch(displayName, String(storedTotal), configuredPermits)} call set(${String(configuredPermits)}) to change the total`,
-  )
+  if (configuredPermits === undefined || configuredPermits === totalPermits) return
+  warnOnce(runtime, displayName, () => {
+    const mismatch = describeMismatch(displayName, String(totalPermits), configuredPermits)
+    return followsOtherOption
+      ? `${mismatch}, because another caller has asked for ${String(totalPermits)}. The lower number applies for up to a minute after its last use. If no deployment is under way, give all callers the same number`
+      : `${mismatch}, which does not change a total that was set by other means. ${SHARED_NAME_HINT} call set(${String(configuredPermits)}) to change the total`
+  })
 }
 
 /**
@@ -69,7 +76,7 @@ export function warnIfMoreThanConfigured(
     runtime,
     displayName,
     () =>
-      `${describeMismatch(displayName, `at least ${String(minTotal)}`, configuredPermits)} call add() with a negative number to lower the total`,
+      `${describeMismatch(displayName, `at least ${String(minTotal)}`, configuredPermits)}, ${PERMITS_OPTION_EXPLANATION}. ${SHARED_NAME_HINT} call add() with a negative number to lower the total`,
   )
 }
 
@@ -92,12 +99,10 @@ export function warnIfPermitsMissing(
 }
 
 const PERMITS_OPTION_EXPLANATION = 'which applies only if no total has been set yet'
+const SHARED_NAME_HINT = 'Another semaphore, a latch or a counter may be using the same name. If none is,'
 
 function describeMismatch(displayName: string, totalText: string, configuredPermits: number): string {
-  return (
-    `Semaphore '${displayName}' has ${totalText} permits in all, not the ${String(configuredPermits)} given in the permits option, ${PERMITS_OPTION_EXPLANATION}. ` +
-    'Another semaphore, a latch or a counter may be using the same name. If none is,'
-  )
+  return `Semaphore '${displayName}' has ${totalText} permits in all, not the ${String(configuredPermits)} given in the permits option`
 }
 
 function warnOnce(runtime: LockRuntime, displayName: string, buildMessage: () => string): void {

@@ -38,7 +38,17 @@ export const PERMITS: StateView = {
     ...COUNTS.entries(name, state, nowMs),
     ...tombstonesOf(state, nowMs),
     auxiliaryEntry('permits', remainingUnits(state.permits ?? new Map(), nowMs)),
+    auxiliaryEntry('option', optionOf(state, nowMs)),
   ],
+}
+
+/** The recorded option, and the time units until its cap ends. */
+function optionOf({ value }: KeyState, nowMs: number): unknown {
+  if (value?.kind !== 'count' || value.option === undefined) return []
+  const { permits, cappedUntilMs } = value.option
+  return cappedUntilMs === undefined
+    ? [permits]
+    : remainingUnits(new Map([[String(permits), cappedUntilMs]]), nowMs)
 }
 
 function notificationsOf(view: StateView): StateView['topics'] {

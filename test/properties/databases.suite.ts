@@ -25,7 +25,7 @@ import {
   type Action,
 } from './history.js'
 import { testWithHarness } from './harness-fixture.js'
-import { undisturbedHistories } from './permits-history.js'
+import { deploymentHistories, undisturbedHistories } from './permits-history.js'
 import { READ_WRITE, readWriteAndLockHistories, readWriteHistories } from './read-write-history.js'
 import { LOCKS, TOKENS, type StateView } from './redis-harness.js'
 
@@ -46,6 +46,7 @@ const HISTORIES: readonly (readonly [what: string, histories: fc.Arbitrary<Actio
   ['a latch that is reused for several rounds', roundHistories, DATABASE_COUNTS],
   ['a semaphore and a latch with the same name', semaphoreAndLatchHistories, DATABASE_COUNTS],
   ['permits that expire', undisturbedHistories, PERMITS],
+  ['permits whose callers pass different options', deploymentHistories, PERMITS],
 ]
 
 /** The database to test, and the number of histories of each kind. */

@@ -2,7 +2,7 @@ import { describe } from 'vitest'
 import type { ScriptMutation } from './script-mutation.js'
 import { expectDisagreement } from './compare-histories.js'
 import { testWithHarness } from './harness-fixture.js'
-import { permitHistories } from './permits-history.js'
+import { deploymentHistories, permitHistories } from './permits-history.js'
 import { PermitHarness } from './permits-harness.js'
 
 /** Bugs to inject, each with a description. */
@@ -13,7 +13,12 @@ const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = 
     ['ignores the tombstone', `redis.call('exists', KEYS[3]) == 1`, `false`],
     ['does not recognise a duplicate request', `if #held == requested then`, `if false then`],
     ['shortens the lease on a duplicate request', `tonumber(score or 0)`, `0`],
-    ['initialises the counter without subtracting acquired permits', `- redis.call('zcard', leases)`, `+ 0`],
+    [
+      'initialises the counter without subtracting acquired permits',
+      `setAvailable(counter, available, option - heldCount)`,
+      `setAvailable(counter, available, option)`,
+    ],
+    ['changes a total that another program has set', `tonumber(permits or '') == total`, `permits`],
     ['reclaims one expired permit too few', `math.max(requested,`, `math.max(requested - 1,`],
     ['does not publish reclaimed permits', `if toPublish and toPublish > 0 then`, `if false then`],
     ['publishes a count that is not positive', `if toPublish and toPublish > 0 then`, `if toPublish then`],
@@ -73,7 +78,7 @@ const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = 
     ],
     [
       'applies the difference instead of the new count',
-      `redis.call('decrby', counter, available)`,
+      `redis.call('decrby', counter, formatInteger(available))`,
       `newAvailable = newAvailable - available`,
     ],
   ]),
@@ -117,6 +122,19 @@ const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = 
   ...mutantsOf('ttl', [['treats an expired permit as held', `score <= earlierNowMs`, `score == 0`]]),
 ]
 
+/** Bugs in how the total follows the `permits` option. */
+const OPTION_MUTANTS = [
+  ...mutantsOf('acquire', [
+    ['takes the fast path despite a changed option', `(option < 0 or record == ARGV[5])`, `true`],
+    ['ignores the cap', `cappedUntilMs <= serverMs and`, ``],
+    ['never renews the cap', `<= CAP_MS / 2`, `< 0`],
+    ['renews the cap for a higher option', `followed == option and`, ``],
+    ['publishes a lower total', `available > before`, `available ~= before`],
+  ]),
+  ...mutantsOf('set', [['keeps the record', `redis.call('del', KEYS[4])`, ``]]),
+  ...mutantsOf('add', [['keeps the record', `redis.call('del', KEYS[4])`, ``]]),
+]
+
 describe('the Lua scripts of the permit semaphore', () => {
   const harnessTest = testWithHarness(() => PermitHarness.open())
 
@@ -124,6 +142,15 @@ describe('the Lua scripts of the permit semaphore', () => {
     'differ from the model when this bug is injected into them: %s',
     ([, mutation], { harness }) =>
       expectDisagreement(permitHistories, (history) => harness.send(history, mutation), {
+        numRuns: 1_000,
+        seed: 42,
+      }),
+  )
+
+  harnessTest.for(OPTION_MUTANTS)(
+    'differ from the model in a deployment when this bug is injected into them: %s',
+    ([, mutation], { harness }) =>
+      expectDisagreement(deploymentHistories, (history) => harness.send(history, mutation), {
         numRuns: 1_000,
         seed: 42,
       }),

@@ -3,7 +3,7 @@ import { systemClock } from '../../src/util/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
 import { reserve } from '../../src/engine/model/reservation.js'
 import * as model from '../../src/engine/model/permits.js'
-import { FREE, type KeyState, type Transition } from '../../src/engine/model/state.js'
+import { FREE, type AppliedOption, type KeyState, type Transition } from '../../src/engine/model/state.js'
 import type { PermitsOperation } from '../../src/engine/operations.js'
 import type { ClientAdapter } from '../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
@@ -21,6 +21,7 @@ import {
 import { batchesOf, reservationText } from './redis-harness.js'
 
 const LEASES = `{${NAME}}:timeout`
+const OPTION = `holdfast_request:{${NAME}}:option`
 const CHANNEL = `redisson_sc:{${NAME}}`
 /** Tolerance for TTLs and expiry times, in addition to the time that the test has taken. */
 const SLACK_MS = 1_000
@@ -34,7 +35,7 @@ interface StepResult {
   readonly messages: readonly string[]
 }
 
-// Simulates the passing of time by reducing TTLs and permit expiry times by whole time units.
+// Simulates the passing of time by reducing TTLs, permit expiry times and the end of a cap by whole time units.
 const ADVANCE_TIME_SCRIPT = `
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
@@ -48,7 +49,9 @@ local out = redis.call('ZRANGE', KEYS[1], 0, -1, 'WITHSCORES')
 for i = 1, #out, 2 do
   local score = tonumber(out[i + 1])
   if score < ${ENDLESS} then redis.call('ZADD', KEYS[1], now + less(score - now), out[i]) end
-end`
+end
+local option, cappedUntil = string.match(redis.call('GET', '${OPTION}') or '', '^(%d+) (%d+)$')
+if option then redis.call('SET', '${OPTION}', string.format('%s %.0f', option, now + less(cappedUntil - now))) end`
 
 const SNAPSHOT_SCRIPT = `
 local time = redis.call('TIME')
@@ -58,6 +61,10 @@ for _, key in ipairs(redis.call('KEYS', '*')) do
   local type = redis.call('TYPE', key).ok
   local value = type
   if type == 'string' then value = redis.call('GET', key) end
+  if key == '${OPTION}' and value:find(' ') then
+    local option, cappedUntil = value:match('^(%d+) (%d+)$')
+    value = {option, string.format('%.0f', cappedUntil - now)}
+  end
   if type == 'zset' then
     value = {}
     for i, word in ipairs(redis.call('ZRANGE', key, 0, -1, 'WITHSCORES')) do
@@ -204,6 +211,8 @@ export class PermitModel {
   state: KeyState = FREE
   #nowMs = 1_000_000
   #skewMs = 0
+  /** On Redis, the record has its own key, which stays if another program replaces or deletes the counter. */
+  #option: AppliedOption | undefined
 
   /** How many permits have expired. */
   get expired(): number {
@@ -228,7 +237,7 @@ export class PermitModel {
         this.#nowMs += act.ms
         return NO_RESULT
       case 'other.write':
-        this.state = { ...this.state, value: toRedisValue(act.value), expiresAtMs: Infinity }
+        this.state = { ...this.state, value: toRedisValue(act.value, this.#option), expiresAtMs: Infinity }
         return NO_RESULT
       case 'other.delete':
         this.state = {
@@ -253,6 +262,7 @@ export class PermitModel {
 
   #apply({ state, reply, wake }: Transition<unknown>): { reply: unknown; messages: readonly string[] } {
     this.state = state
+    if (state.value?.kind === 'count') this.#option = state.value.option
     return { reply, messages: typeof wake === 'object' ? [`${CHANNEL} ${String(wake.payload)}`] : [] }
   }
 
@@ -284,17 +294,26 @@ export class PermitModel {
     return Object.fromEntries<unknown>([
       ...expiringKeys,
       ...(value === undefined ? [] : [[NAME, { value: shown(value), ttlMs: -1 }] as const]),
+      ...(this.#option === undefined
+        ? []
+        : [[OPTION, { value: this.#shownOption(this.#option), ttlMs: -1 }] as const]),
       ...(permits.size === 0 ? [] : [[LEASES, { value: leases, ttlMs: -1 }] as const]),
     ])
+  }
+
+  #shownOption({ permits, cappedUntilMs }: AppliedOption): unknown {
+    return cappedUntilMs === undefined ? String(permits) : { [permits]: cappedUntilMs - this.#nowMs }
   }
 }
 
 const NO_RESULT = { reply: null, messages: [] }
 
-function toRedisValue(value: string): KeyState['value'] {
+function toRedisValue(value: string, option: AppliedOption | undefined): KeyState['value'] {
   if (value === 'list') return { kind: 'unrelated', hash: false }
   const whole = /^(0|-?[1-9]\d*)$/.test(value) && Number.isSafeInteger(Number(value))
-  return whole ? { kind: 'count', count: Number(value) } : { kind: 'mutex', owner: value }
+  return whole
+    ? { kind: 'count', count: Number(value), ...(option && { option }) }
+    : { kind: 'mutex', owner: value }
 }
 
 function shown(value: NonNullable<KeyState['value']>): string {

@@ -117,7 +117,8 @@ const disturbances: fc.WeightedArbitrary<PermitAction>[] = [
     weight: 1,
     arbitrary: fc.record({
       op: op('other.write'),
-      value: fc.constantFrom(...UNRELATED_VALUES),
+      // A release overflows only if the counter was raised to the limit while permits were held.
+      value: fc.oneof(fc.constantFrom(...UNRELATED_VALUES), fc.constant(MAX_SAFE)),
     }),
   },
   {
@@ -131,6 +132,27 @@ const disturbances: fc.WeightedArbitrary<PermitAction>[] = [
 
 /** Histories of a permit semaphore, with clock skew and writes by other programs. */
 export const permitHistories = history([...userActions, ...disturbances])
+
+/** Histories in which callers with different options compete for longer than a cap lasts, and a total is seldom set by hand. */
+export const deploymentHistories = history([
+  {
+    weight: 40,
+    arbitrary: operation('permits.acquire', {
+      name,
+      owner,
+      total: fc.integer({ min: 1, max: 3 }),
+      leaseMs: fc.constantFrom(TIME_UNIT_MS, 10 * TIME_UNIT_MS),
+      ...withoutWait,
+    }),
+  },
+  {
+    weight: 20,
+    arbitrary: fc
+      .integer({ min: 1, max: 4 })
+      .map((units) => ({ op: 'time', ms: units * TIME_UNIT_MS }) as const),
+  },
+  ...userActions,
+])
 
 /** Histories of a permit semaphore, without clock skew or writes by other programs. */
 export const undisturbedHistories = history(userActions)

@@ -22,8 +22,8 @@ export interface PermitsAcquire extends Reservable {
   readonly name: string
   readonly owner: string
   /**
-   * The total number of permits to set if the semaphore is not initialised yet. If this field is undefined,
-   * an uninitialised semaphore replies `uninitialised`.
+   * The caller's `permits` option, which [the total follows](../model/permits-option.ts). If this field is
+   * undefined, an uninitialised semaphore replies `uninitialised`.
    */
   readonly total: number | undefined
   readonly leaseMs: number
@@ -80,17 +80,31 @@ export interface PermitsAdd {
   readonly name: string
   /** The number of permits to add, which may be negative. */
   readonly permits: number
-  /** The initial total number of permits, used only if the semaphore is not initialised yet. */
+  /** The caller's `permits` option, which is applied first, as by an acquire. */
   readonly total: number | undefined
   readonly request: string
 }
 
-/** The owner holds all of the requested permits. */
-export interface PermitsGrantedReply extends GrantedReply {
-  /** The number of permits that remain available. */
-  readonly left: number
+/** What the reply to an acquire says about the total. */
+export interface PermitsTotal {
   /** The total number of permits. */
   readonly total: number
+  /** Set if the total is another caller's `permits` option, so that this caller's may apply later. */
+  readonly followsOtherOption?: true
+}
+
+/** Too few permits are available. */
+export interface PermitsBusyReply extends PermitsTotal {
+  readonly outcome: 'busy'
+  readonly available: number
+  /** The time until the next permit expires, or `Infinity` if none will. */
+  readonly ttlMs: number
+}
+
+/** The owner holds all of the requested permits. */
+export interface PermitsGrantedReply extends GrantedReply, PermitsTotal {
+  /** The number of permits that remain available. */
+  readonly left: number
   /**
    * If this grant took the last available permit, the time until the next held permit expires (`Infinity` if
    * none will). If permits remain available, the value is 0.
@@ -102,8 +116,7 @@ export interface PermitsGrantedReply extends GrantedReply {
 export type PermitsAcquireReply =
   | PermitsGrantedReply
   | ReservedReply
-  /** Too few permits are available. `ttlMs` is the time until the next one expires, or `Infinity` if none will. */
-  | { readonly outcome: 'busy'; readonly available: number; readonly total: number; readonly ttlMs: number }
+  | PermitsBusyReply
   /** The owner has a tombstone: it was already released. */
   | { readonly outcome: 'dead' }
   /** The total number of permits has not been set. */

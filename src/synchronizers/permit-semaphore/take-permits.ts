@@ -4,7 +4,7 @@ import type { HeldLease } from '../../lease/hold/lease.js'
 import type { Target } from '../../lease/targets/target.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { attemptOnce } from '../../lease/acquire/wait.js'
-import { warnIfTotalDiffers } from '../permit-counter.js'
+import { warnIfTotalDiffers, type StoredTotal } from '../permit-counter.js'
 import {
   getPermitQueue,
   waitForPermits,
@@ -49,14 +49,13 @@ async function tryAcquirePermits(runtime: LockRuntime, call: LockCall): Promise<
 /** Compares the stored total with the `permits` option and with the request, and returns `result`. */
 function checkTotal(runtime: LockRuntime, call: LockCall, result: AttemptResult): AttemptResult {
   const { permits, permitCount, target } = call
-  const totalPermits = permitCount?.total
-  if (totalPermits === undefined) return result
-  warnIfTotalDiffers(
-    runtime,
-    { displayName: target.displayName, configuredPermits: target.total },
-    totalPermits,
-  )
-  if (result instanceof Busy) rejectIfAboveTotal(target, permits, totalPermits)
+  if (permitCount?.total === undefined) return result
+  const total = {
+    totalPermits: permitCount.total,
+    followsOtherOption: permitCount.followsOtherOption === true,
+  }
+  warnIfTotalDiffers(runtime, { displayName: target.displayName, configuredPermits: target.total }, total)
+  if (result instanceof Busy) rejectIfAboveTotal(target, permits, total)
   return result
 }
 
@@ -64,20 +63,25 @@ function checkTotal(runtime: LockRuntime, call: LockCall, result: AttemptResult)
  * Throws if a call requests more permits than the semaphore's stored total, because it would wait forever. It
  * does not throw in two cases:
  * - The `permits` option is not set.
- * - The semaphore is paused (its total is 0 or less), and the request does not exceed the `permits` option.
+ * - The request does not exceed the `permits` option, and the total is lower only for now: the semaphore is paused (its
+ *   total is 0 or less), or another caller's option has lowered it.
  */
-function rejectIfAboveTotal(target: Target, permits: number, totalPermits: number): void {
+function rejectIfAboveTotal(
+  target: Target,
+  permits: number,
+  { totalPermits, followsOtherOption }: StoredTotal,
+): void {
   const { total: configuredPermits } = target
   if (
     configuredPermits === undefined ||
     permits <= totalPermits ||
-    (permits <= configuredPermits && totalPermits < 1)
+    (permits <= configuredPermits && (totalPermits < 1 || followsOtherOption))
   )
     return
   const advice =
     permits > configuredPermits
       ? ''
-      : `; the permits option (${String(configuredPermits)}) does not change an existing total: call set()`
+      : `; the permits option (${String(configuredPermits)}) does not change a total that was set by other means: call set()`
   throw new RangeError(
     `permits must not be more than semaphore '${target.displayName}' has in all (${String(totalPermits)}), but is ${String(permits)}${advice}`,
   )

@@ -54,8 +54,17 @@ describe('the Redis layout of a permit semaphore', () => {
   })
 
   test('gets its counter from the `permits` option on the first acquire', async () => {
-    const { keys } = await act(async () => (await ours(2)).acquire({ leaseTime: LONG_MS }))
-    expect(keys['n']).toEqual(text(1, 'none'))
+    const { keys } = await fixture.recorder.act(async () => (await ours(2)).acquire({ leaseTime: LONG_MS }))
+    expect(Object.keys(keys)).toHaveLength(3)
+    expect(keys).toMatchObject({ n: text(1, 'none'), 'holdfast_request:{n}:option': text(2, 'none') })
+  })
+
+  test("keeps a total from Redisson's setPermits() when the `permits` option changes", async () => {
+    await (await ours(2)).using(() => undefined)
+    await peer().set(7)
+    const changed = await ours(3)
+    await changed.using(() => undefined)
+    expect(await changed.total()).toBe(7)
   })
 
   test("applies the counter's TTL to the set of permit IDs", async () => {

@@ -233,6 +233,14 @@ function declareTests(
     expect(await reader.permitSemaphore(name).total()).toBe(5)
   })
 
+  stored('permit semaphore', "one version grants as many permits as the other's option", async () => {
+    const name = newName()
+    const reader = await afterClosing((writer) => writer.permitSemaphore(name, { permits: 3 }).using(() => 0))
+    const semaphore = reader.permitSemaphore(name, { permits: 3 })
+    expect((await semaphore.acquire(3, HELD)).ids).toHaveLength(3)
+    expect([await semaphore.tryAcquire(), await semaphore.total()]).toEqual([null, 3])
+  })
+
   stored('count-down latch', 'one version reads the count that the other stored before closing', async () => {
     const name = newName()
     const reader = await afterClosing(async (writer) => {

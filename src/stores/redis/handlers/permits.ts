@@ -3,13 +3,22 @@ import type {
   WrongTypeReply,
   Handlers,
   PermitsAcquireReply,
+  PermitsBusyReply,
   PermitsCountReply,
+  PermitsGrantedReply,
   PermitsOperation,
   PermitsTtlReply,
   ReleaseReply,
 } from '../../../engine/operations.js'
 import { REQUEST_TTL_MS } from '../../../engine/operations/semaphore.js'
-import { lockTombstoneKey, permitLeasesKey, requestKey, reservationKey, semaphoreChannel } from '../names.js'
+import {
+  lockTombstoneKey,
+  permitLeasesKey,
+  permitsOptionKey,
+  requestKey,
+  reservationKey,
+  semaphoreChannel,
+} from '../names.js'
 import * as scripts from '../scripts.js'
 import { releaseWithFallback, type TombstoneArgs } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
@@ -28,6 +37,7 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
       leases: permitLeasesKey(name),
       tombstone: tombstoneKeyOf(name, ids),
       reservation: reservationKey('semaphore', name),
+      option: permitsOptionKey(name),
       channel: semaphoreChannel(name),
       publish: runner.publish,
       nowMs: runner.now(),
@@ -83,21 +93,28 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
     return runner.send(scripts.permitsCount, args, delivery).then(toCountReply)
   },
   'permits.set': ({ name, permits, request }, runner, delivery) => {
-    const args = { ...keysOf(name), request: requestKey(name, request), ...publishArgs(name, runner) }
+    const args = { ...changeKeysOf(name, request), ...publishArgs(name, runner) }
     return runner.send(scripts.permitsSet, { ...args, permits, recordTtlMs: REQUEST_TTL_MS }, delivery)
   },
   'permits.try-set': ({ name, permits, request }, runner, delivery) => {
-    const args = { ...keysOf(name), request: requestKey(name, request), ...publishArgs(name, runner) }
+    const args = { ...changeKeysOf(name, request), ...publishArgs(name, runner) }
     return runner.send(scripts.permitsTrySet, { ...args, permits, recordTtlMs: REQUEST_TTL_MS }, delivery)
   },
   'permits.add': ({ name, permits, total = -1, request }, runner, delivery) => {
-    const args = { ...keysOf(name), request: requestKey(name, request), ...publishArgs(name, runner) }
+    const args = { ...changeKeysOf(name, request), ...publishArgs(name, runner) }
     return runner.send(scripts.permitsAdd, { ...args, permits, total, recordTtlMs: REQUEST_TTL_MS }, delivery)
   },
 }
 
 function keysOf(name: string): { readonly counter: string; readonly leases: string } {
   return { counter: name, leases: permitLeasesKey(name) }
+}
+
+function changeKeysOf(
+  name: string,
+  request: string,
+): Record<'counter' | 'leases' | 'request' | 'option', string> {
+  return { ...keysOf(name), request: requestKey(name, request), option: permitsOptionKey(name) }
 }
 
 function publishArgs(
@@ -113,21 +130,14 @@ function tombstoneKeyOf(name: string, [firstId = '']: readonly string[]): string
 }
 
 function toAcquireReply(reply: scripts.PermitsAcquireReply | WrongTypeReply): PermitsAcquireReply {
-  switch (reply.outcome) {
-    case 'granted':
-      return {
-        outcome: 'granted',
-        left: Number(reply.left),
-        total: Number(reply.total),
-        ttlMs: ttlOrInfinity(reply.ttlMs),
-      }
-    case 'busy': {
-      const { available, total, ttlMs } = reply
-      return { ...reply, available: Number(available), total: Number(total), ttlMs: ttlOrInfinity(ttlMs) }
-    }
-    default:
-      return reply
-  }
+  if (reply.outcome !== 'granted' && reply.outcome !== 'busy') return reply
+  const total = Number(reply.total)
+  const ttlMs = ttlOrInfinity(reply.ttlMs)
+  const counts: PermitsGrantedReply | PermitsBusyReply =
+    reply.outcome === 'granted'
+      ? { outcome: 'granted', left: Number(reply.left), total, ttlMs }
+      : { outcome: 'busy', available: Number(reply.available), total, ttlMs }
+  return reply.followsOther === 1 ? { ...counts, followsOtherOption: true } : counts
 }
 
 function toCountReply(reply: scripts.PermitsCountReply | WrongTypeReply): PermitsCountReply {

@@ -6,7 +6,7 @@ import type {
   SemaphoreAcquireReply,
   SemaphoreOperation,
 } from '../../../engine/operations.js'
-import { requestKey, reservationKey, semaphoreChannel } from '../names.js'
+import { permitsOptionKey, requestKey, reservationKey, semaphoreChannel } from '../names.js'
 import * as scripts from '../scripts.js'
 import { IGNORE_RESERVATIONS, type ScriptRunner } from './script-runner.js'
 
@@ -36,7 +36,11 @@ export const semaphoreHandlers: Handlers<SemaphoreOperation, [ScriptRunner, Deli
   'semaphore.set': ({ permits, ttlMs, requestMs, ...target }, runner, delivery) =>
     runner.send(scripts.semaphoreSet, { ...commonArgs(target, runner), permits, ttlMs, requestMs }, delivery),
   'semaphore.delete': ({ requestMs, ...target }, runner, delivery) =>
-    runner.send(scripts.semaphoreDelete, { ...commonArgs(target, runner), requestMs }, delivery),
+    runner.send(
+      scripts.semaphoreDelete,
+      { ...commonArgs(target, runner), option: permitsOptionKey(target.name), requestMs },
+      delivery,
+    ),
   'semaphore.inspect': ({ name }, runner, delivery) =>
     runner.send(scripts.semaphoreInspect, { semaphore: name }, delivery).then(toCountReply),
 }

@@ -6,6 +6,7 @@
  * Different Holdfast versions share this format: see "SQL row format 1" in docs/design/sql.md.
  */
 import { bindingsOf } from '../process-bound.js'
+import { decodeCounterValue, encodeOption, type StoredOption } from '../../../engine/model/permits-option.js'
 import { RequestRecords } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type FairQueue, type KeyState, type LatchRound } from '../../../engine/model/state.js'
 import { decodeRun, decodeTick, encodeTick } from '../../../engine/model/tick.js'
@@ -24,6 +25,8 @@ interface Doc {
   readonly m?: string
   /** Semaphore or latch: the counter. */
   readonly c?: number
+  /** Permit semaphore: the last `permits` option that equalled the total. The key is optional in row format 1. */
+  readonly k?: StoredOption
   /** Read/write lock: the hold count of each owner, under `r` in read mode and under `w` in write mode. */
   readonly r?: Pairs<number>
   readonly w?: Pairs<number>
@@ -167,6 +170,7 @@ function toDoc(state: KeyState): Record<keyof Doc, unknown> {
     l: mode === undefined ? holdCounts : undefined,
     m: value?.kind === 'mutex' ? value.owner : undefined,
     c: value?.kind === 'count' ? value.count : undefined,
+    k: value?.kind === 'count' ? value.option && encodeOption(value.option) : undefined,
     r: mode === 'read' ? holdCounts : undefined,
     w: mode === 'write' ? holdCounts : undefined,
     t: mapToPairs(tombstones),
@@ -194,10 +198,10 @@ function encodeReservation({ id, waitedMs, permits, endMs }: NonNullable<KeyStat
   return [id, waitedMs, permits, endMs]
 }
 
-function decodeValue({ l, m, c, r, w }: Doc): KeyState['value'] {
+function decodeValue({ l, m, c, k, r, w }: Doc): KeyState['value'] {
   if (l !== undefined) return { kind: 'lock', counts: new Map(l) }
   if (m !== undefined) return { kind: 'mutex', owner: m }
-  if (c !== undefined) return { kind: 'count', count: c }
+  if (c !== undefined) return decodeCounterValue(c, k)
   if (r !== undefined) return { kind: 'read-write', mode: 'read', counts: new Map(r) }
   return w === undefined ? undefined : { kind: 'read-write', mode: 'write', counts: new Map(w) }
 }

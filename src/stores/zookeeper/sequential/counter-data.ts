@@ -1,3 +1,4 @@
+import { decodeCounterValue, encodeOption, type StoredOption } from '../../../engine/model/permits-option.js'
 import { RequestRecords } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type KeyState } from '../../../engine/model/state.js'
 import type { StoredCounter } from '../znodes/counters.js'
@@ -9,6 +10,8 @@ import type { StoredCounter } from '../znodes/counters.js'
  */
 interface CounterJson {
   readonly count?: number
+  /** The last `permits` option that equalled a semaphore's total. The field is optional in layout 1. */
+  readonly option?: StoredOption
   readonly until?: number
   readonly requests?: readonly (readonly [request: string, note: string, endMs: number])[]
   readonly round?: readonly [id: string | null, undone: number, endMs: number]
@@ -20,13 +23,13 @@ const UNRELATED_DATA_STATE: KeyState = { ...FREE, value: { kind: 'unrelated', ha
 export function decodeCounter({ json, hasUnrelatedData }: StoredCounter): KeyState {
   if (hasUnrelatedData) return UNRELATED_DATA_STATE
   if (json === undefined) return FREE
-  const { count, until, requests = [], round } = JSON.parse(json) as CounterJson
+  const { count, option, until, requests = [], round } = JSON.parse(json) as CounterJson
   const records = requests.reduce(
     (recordsSoFar, [request, note, endMs]) => recordsSoFar.with(request, { note, endMs }),
     new RequestRecords(),
   )
   return {
-    value: count === undefined ? undefined : { kind: 'count', count },
+    value: count === undefined ? undefined : decodeCounterValue(count, option),
     expiresAtMs: until ?? Infinity,
     tombstones: new Map(),
     requests: records,
@@ -36,9 +39,10 @@ export function decodeCounter({ json, hasUnrelatedData }: StoredCounter): KeySta
   }
 }
 
-/** Returns the count of a counter that never expires, such as a semaphore's total. */
-export function decodeCount(json: string | undefined): number | undefined {
-  return json === undefined ? undefined : (JSON.parse(json) as CounterJson).count
+/** Returns the state of a counter that never expires, such as a semaphore's total, without its idempotency records. */
+export function decodeCount(json: string | undefined): KeyState {
+  const { count, option } = JSON.parse(json ?? '{}') as CounterJson
+  return count === undefined ? FREE : { ...FREE, value: decodeCounterValue(count, option) }
 }
 
 /** Converts a counter's in-memory state to JSON. Returns undefined if there is nothing to store. */
@@ -47,6 +51,7 @@ export function encodeCounter(state: KeyState): string | undefined {
   const { value, expiresAtMs, requests = new RequestRecords(), round } = state
   const stored: CounterJson = {
     ...(value?.kind === 'count' ? { count: value.count } : {}),
+    ...(value?.kind === 'count' && value.option !== undefined ? { option: encodeOption(value.option) } : {}),
     ...(expiresAtMs === Infinity ? {} : { until: expiresAtMs }),
     requests: Array.from(requests, ([request, { note, endMs }]) => [request, note, endMs] as const),
     ...(round === undefined ? {} : { round: [round.id ?? null, round.undone, round.endMs] as const }),

@@ -7,6 +7,7 @@ import type { LatchOperation, Replies, ReplyOf } from '../../../engine/operation
 import { RELEASE_REQUEST_PREFIX } from '../../../engine/operations/latch.js'
 import type { WakeUpDispatcher } from './wake-ups.js'
 import { RequestSweeper } from './request-sweeper.js'
+import { ServerTime } from './server-time.js'
 import type { QueueDependencies } from './shared.js'
 import type { SessionManager } from './session-manager.js'
 import { decodeCounter, encodeCounter } from './counter-data.js'
@@ -45,6 +46,7 @@ interface PendingUpdate {
  */
 export class Counters {
   readonly requestSweeper: RequestSweeper
+  readonly serverTime: ServerTime
   readonly #clock: Clock
   readonly #sessions: SessionManager
   readonly #wakeUps: WakeUpDispatcher
@@ -55,6 +57,7 @@ export class Counters {
     this.#clock = clock
     this.#sessions = sessions
     this.#wakeUps = wakeUps
+    this.serverTime = new ServerTime(clock, sessions)
     this.requestSweeper = new RequestSweeper(clock, sessions, (name) => this.#deleteIfExpired(name, 'latch'))
   }
 

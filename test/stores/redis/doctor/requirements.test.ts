@@ -93,7 +93,14 @@ describe("the doctor's table of ACL requirements", () => {
     )
     expect(derived.length).toBeGreaterThan(8)
     // These return one of the other keys or channels.
-    const covered = ['latchRoundKey', 'reservationKey', 'waitlistKey', 'acquireKeys', 'channelOf']
+    const covered = [
+      'latchRoundKey',
+      'permitsOptionKey',
+      'reservationKey',
+      'waitlistKey',
+      'acquireKeys',
+      'channelOf',
+    ]
     expect(derived.filter((name) => !covered.includes(name) && !needs.includes(name))).toEqual([])
   })
 

@@ -13,6 +13,7 @@ export const LEASES = '{downloads}:timeout'
 export const CHANNEL = 'redisson_sc:{downloads}'
 export const TOMBSTONE_PREFIX = 'redisson_unlock_latch:{downloads}:'
 export const RECORD_KEY = 'holdfast_request:{downloads}:r1'
+export const OPTION_KEY = 'holdfast_request:{downloads}:option'
 export const NO_EXPIRY = 922_337_203_685_477
 export const MAX_COUNT = Number.MAX_SAFE_INTEGER
 /** A client clock far ahead of the server's. The scripts use the later clock, so expiry scores are exact. */
@@ -53,7 +54,13 @@ export function run<Args, R>(
   return recorder.act(async () => definition.decode(await evaluate(via, definition, args)))
 }
 
-export const commonArgs = { counter: COUNTER, leases: LEASES, channel: CHANNEL, publish: 'PUBLISH' }
+export const commonArgs = {
+  counter: COUNTER,
+  leases: LEASES,
+  option: OPTION_KEY,
+  channel: CHANNEL,
+  publish: 'PUBLISH',
+}
 export const published = (...payloads: (string | number)[]) =>
   payloads.map((payload) => ({ channel: CHANNEL, payload: String(payload) }))
 

@@ -13,6 +13,7 @@ import {
   D,
   TOMBSTONE_PREFIX,
   NO_EXPIRY,
+  OPTION_KEY,
   RECORD_KEY,
   COUNTER,
   FUTURE_MS,
@@ -47,7 +48,7 @@ describe('the permits/acquire script', () => {
   test("stores expiries in Redisson's format, and returns the time to the next expiry when busy", async () => {
     await trySet(2)
     const first = await acquire([A], { leaseMs: Number.MAX_SAFE_INTEGER })
-    expect(first.reply).toEqual({ outcome: 'granted', left: '1', total: '2', ttlMs: 0 })
+    expect(first.reply).toEqual({ outcome: 'granted', left: '1', total: '2', ttlMs: 0, followsOther: 0 })
     expect(first.keys).toMatchObject({ [COUNTER]: text(1, 'none'), [LEASES]: zset({ [A]: NO_EXPIRY }) })
     const second = await acquire([B], { leaseMs: 6_000 })
     expect(second).toMatchObject({
@@ -74,6 +75,7 @@ describe('the permits/acquire script', () => {
       available: '0',
       total: '2',
       ttlMs: 1,
+      followsOther: 0,
     })
     const recycled = await acquire([C], { nowMs: 6_000 })
     expect(recycled.reply).toMatchObject({ outcome: 'granted', left: '0' })
@@ -107,7 +109,7 @@ describe('the permits/acquire script', () => {
   test('grants all requested permits or none, and reports how many are available', async () => {
     await seed(2)
     expect(await acquire([A, B, C])).toEqual({
-      reply: { outcome: 'busy', available: '2', total: '2', ttlMs: -1 },
+      reply: { outcome: 'busy', available: '2', total: '2', ttlMs: -1, followsOther: 0 },
       keys: { [COUNTER]: text(2, 'none') },
       messages: [],
     })
@@ -122,11 +124,18 @@ describe('the permits/acquire script', () => {
 
   test('initialises the counter and publishes the number of permits on the first call only', async () => {
     expect(await acquire([A], { total: 3 })).toEqual({
-      reply: { outcome: 'granted', left: '2', total: '3', ttlMs: 0 },
-      keys: { [COUNTER]: text(2, 'none'), [LEASES]: zset({ [A]: FUTURE_MS + 30_000 }) },
+      reply: { outcome: 'granted', left: '2', total: '3', ttlMs: 0, followsOther: 0 },
+      keys: {
+        [COUNTER]: text(2, 'none'),
+        [OPTION_KEY]: text(3, 'none'),
+        [LEASES]: zset({ [A]: FUTURE_MS + 30_000 }),
+      },
       messages: published(3),
     })
-    expect((await acquire([B], { total: 7 })).keys).toMatchObject({ [COUNTER]: text(1, 'none') })
+    expect(await acquire([B], { total: 3 })).toMatchObject({
+      keys: { [COUNTER]: text(1, 'none') },
+      messages: [],
+    })
   })
 
   test('recreates a deleted counter as the total minus the permits that are currently held', async () => {
@@ -136,6 +145,7 @@ describe('the permits/acquire script', () => {
     expect(step.reply).toMatchObject({ outcome: 'granted', left: '0' })
     expect(step.keys).toEqual({
       [COUNTER]: text(0, 'none'),
+      [OPTION_KEY]: text(2, 'none'),
       [LEASES]: zset({ [A]: FUTURE_MS + 5_000, [C]: FUTURE_MS + 30_000 }),
     })
   })
@@ -148,7 +158,7 @@ describe('the permits/acquire script', () => {
       [60_000, 60_000],
     ] as const)
       expect(await acquire([A, B], { leaseMs })).toEqual({
-        reply: { outcome: 'granted', left: '1', total: '3', ttlMs: 0 },
+        reply: { outcome: 'granted', left: '1', total: '3', ttlMs: 0, followsOther: 0 },
         keys: {
           [COUNTER]: text(1, 'none'),
           [LEASES]: zset({ [A]: FUTURE_MS + remainingMs, [B]: FUTURE_MS + remainingMs }),

@@ -62,7 +62,7 @@ test.for<[string, RegExp, (owner: string) => Operation]>([
   [
     'permit',
     /\/leases/,
-    (owner) => ({ op: 'permits.acquire', name: 'permit', owner, leaseMs: 600_000, total: 1 }),
+    (owner) => ({ op: 'permits.acquire', name: 'permit', owner, leaseMs: 600_000, total: undefined }),
   ],
   [
     'tick',

@@ -67,7 +67,10 @@ describe('permits.acquire', () => {
       wake: { payload: '3' },
     })
     const orphans: KeyState = { ...FREE, permits: new Map([[B, 9_000]]) }
-    expect(acquire(orphans, { total: 3 }).state).toEqual(holding(1, { [A]: 5_000, [B]: 9_000 }))
+    expect(acquire(orphans, { total: 3 }).state).toEqual({
+      ...holding(1, { [A]: 5_000, [B]: 9_000 }),
+      value: { kind: 'count', count: 1, option: { permits: 3 } },
+    })
   })
 
   test('is idempotent, and never shortens an expiry', () => {

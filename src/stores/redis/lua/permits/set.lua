@@ -1,5 +1,5 @@
 -- Sets the total number of permits, including those that are held.
--- KEYS: counter, leases, request
+-- KEYS: counter, leases, request, option
 -- ARGV: channel:string, publish:string, permits:integer, recordTtlMs:integer
 -- RETURNS 1: set
 -- RETURNS 2: unannounced
@@ -17,13 +17,9 @@ if redis.call('exists', request) == 1 then
 end
 local newAvailable = ARGV[3] - redis.call('zcard', KEYS[2])
 redis.call('set', request, 'set', 'px', ARGV[4])
+redis.call('del', KEYS[4])
 if available == newAvailable then
   return 1
 end
--- Update the counter in two steps: subtract its old value, then add the new one. The difference between the
--- two may be too large for a Lua number to represent exactly. Unlike SET, both commands keep the TTL.
-if available then
-  redis.call('decrby', counter, available)
-end
-redis.call('incrby', counter, newAvailable)
+setAvailable(counter, available, newAvailable)
 return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2

@@ -1,5 +1,5 @@
 -- Sets the total number of permits, unless the counter already exists.
--- KEYS: counter, leases, request
+-- KEYS: counter, leases, request, option
 -- ARGV: channel:string, publish:string, permits:integer, recordTtlMs:integer
 -- RETURNS 1: set
 -- RETURNS 2: unannounced
@@ -22,5 +22,6 @@ redis.call('set', request, available and 'exists' or 'set', 'px', ARGV[4])
 if available then
   return 0
 end
+redis.call('del', KEYS[4])
 redis.call('set', counter, ARGV[3] - heldCount)
 return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2

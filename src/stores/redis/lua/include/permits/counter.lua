@@ -12,6 +12,15 @@ local function formatInteger(number)
   return string.format('%.0f', number)
 end
 
+-- Replaces the counter's value in two steps: subtracts the old one, then adds the new one. The difference between the
+-- two may be too large for a Lua number to represent exactly. Unlike SET, both commands keep the TTL.
+local function setAvailable(counter, available, newAvailable)
+  if available then
+    redis.call('decrby', counter, formatInteger(available))
+  end
+  redis.call('incrby', counter, formatInteger(newAvailable))
+end
+
 -- Adds permits to the counter and returns its new value. The value is capped at MAX_SAFE_INTEGER, in case the counter
 -- was set too high externally.
 local function returnPermits(counter, available, permits)

@@ -11,24 +11,17 @@ local function leaseEntries(leases, ids, expiresAtMs)
   return held, zaddArgs
 end
 
--- Creates a missing counter and returns its value. Permits that are still held are subtracted, in case the counter
--- was deleted while they were in use.
-local function createCounter(counter, leases, total)
-  local available = total - redis.call('zcard', leases)
-  redis.call('set', counter, available)
-  return available
-end
-
 -- Fast path: grants one of the available permits, and returns the reply `granted`. Changes nothing and returns false
--- if this id is already held or a permit has expired. The caller has ruled out a tombstone and a reservation.
-local function grantOne(counter, leases, available, id, nowMs, expiresAtMs)
+-- if this id is already held or a permit has expired. The caller has ruled out a tombstone, a reservation and a
+-- changed option.
+local function grantOne(counter, leases, optionKey, available, id, nowMs, expiresAtMs)
   local heldCount = redis.call('zcard', leases)
   if heldCount > 0 and (redis.call('zscore', leases, id) or redis.call('zcount', leases, '-inf', nowMs) > 0) then
     return false
   end
   redis.call('decrby', counter, '1')
   redis.call('zadd', leases, expiresAtMs, id)
-  alignExpiry(counter, leases, heldCount == 0)
+  alignExpiry(counter, leases, optionKey, heldCount == 0)
   local ttlMs = available > 1 and 0 or msUntilNextExpiry(leases, nowMs)
-  return {1, formatInteger(available - 1), formatInteger(available + heldCount), ttlMs}
+  return countsReply(1, available - 1, available + heldCount, ttlMs, 0)
 end

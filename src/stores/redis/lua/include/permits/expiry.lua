@@ -17,21 +17,22 @@ local function msUntilNextExpiry(leases, atMs)
   return score < NO_EXPIRY_MS and math.max(score - atMs, 0) or -1
 end
 
-local function grantedReply(leases, available, ttlMs)
-  return {1, formatInteger(available), formatInteger(available + redis.call('zcard', leases)), ttlMs}
-end
-
-local function busyReply(leases, available, atMs)
-  return {0, formatInteger(available), formatInteger(available + redis.call('zcard', leases)), msUntilNextExpiry(leases, atMs)}
+-- Builds the reply `granted` or `busy`.
+local function countsReply(status, available, total, ttlMs, followsOther)
+  return {status, formatInteger(available), formatInteger(total), ttlMs, followsOther}
 end
 
 -- Extends the TTL of the set of held permits (`leases`) so that it does not expire before the counter. A set
--- that the script has just created (`isNew`) has no TTL.
-local function alignExpiry(counter, leases, isNew)
+-- that the script has just created (`isNew`) has no TTL. The record of the option expires with the counter.
+local function alignExpiry(counter, leases, optionKey, isNew)
   local counterMs, leasesMs = redis.call('pttl', counter), isNew and -1 or redis.call('pttl', leases)
   if counterMs > leasesMs then
     redis.call('pexpire', leases, counterMs)
   elseif counterMs == -1 and leasesMs >= 0 then
     redis.call('persist', leases)
+    redis.call('persist', optionKey)
+  end
+  if counterMs >= 0 then
+    redis.call('pexpire', optionKey, counterMs)
   end
 end

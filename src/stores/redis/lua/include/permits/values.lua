@@ -15,16 +15,21 @@ local function fromHex(hex)
   return fromHexWord(w1) .. fromHexWord(w2) .. fromHexWord(w3) .. fromHexWord(w4)
 end
 
--- The server's time, which is read only once for all calls of a batch.
-local serverMs
+local cachedServerMs
+
+-- Returns the server's time, which is read only once for all calls of a batch.
+local function serverTime()
+  if not cachedServerMs then
+    local time = redis.call('time')
+    cachedServerMs = time[1] * 1000 + math.floor(time[2] / 1000)
+  end
+  return cachedServerMs
+end
 
 -- Compares the client's time with the server's, and returns both: the earlier time, then the later one.
 -- Expiry is checked against the earlier time, and new leases start at the later time. Clock skew therefore
 -- never makes a permit expire early.
 local function clockBounds(clientMs)
-  if not serverMs then
-    local time = redis.call('time')
-    serverMs = time[1] * 1000 + math.floor(time[2] / 1000)
-  end
-  return math.min(clientMs, serverMs), math.max(clientMs, serverMs)
+  local nowMs = serverTime()
+  return math.min(clientMs, nowMs), math.max(clientMs, nowMs)
 end
