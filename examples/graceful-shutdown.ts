@@ -23,21 +23,21 @@ function markStarted(): void {
     for (const ms of [100, 150]) setTimeout(() => process.kill(process.pid, 'SIGTERM'), ms)
 }
 
-const work = holdfast.lock('shutdown:job').using(async (lease) => {
+const work = holdfast.lock('lock:shutdown:job').using(async (lease) => {
   markStarted()
   await sleep(400)
-  await holdfast.lock('shutdown:item').using(() => sleep(10))
+  await holdfast.lock('lock:shutdown:item').using(() => sleep(10))
   console.log(`the work is finished, its lock was held to the end: ${String(lease.held)}`)
 })
 // The leader runs until it loses the lock or the instance starts closing.
-const leader = holdfast.lock('shutdown:leader').using(async (lease) => {
+const leader = holdfast.lock('lock:shutdown:leader').using(async (lease) => {
   markStarted()
   const stopSignal = AbortSignal.any([lease.signal, holdfast.closing])
   while (!stopSignal.aborted) await sleep(50, undefined, { signal: stopSignal }).catch(() => undefined)
   console.log(`the leader steps down, its lock was held to the end: ${String(lease.held)}`)
 })
 const waiter = holdfast
-  .lock('shutdown:job')
+  .lock('lock:shutdown:job')
   .acquire()
   .catch((error: unknown) => {
     if (!(error instanceof ClosedError)) throw error

@@ -6,7 +6,7 @@ import { createHoldfast, LeaseLostError, type Lease } from 'holdfast'
 
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 const holdfast = createHoldfast(redis, { lockWatchdogTimeout: 900 })
-const lock = holdfast.lock('example:migration:orders')
+const lock = holdfast.lock('lock:example:migration:orders')
 let stepCount = 0
 
 async function migrate(lease: Lease): Promise<number> {

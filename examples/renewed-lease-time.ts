@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'holdfast'
 
 const holdfast = await connect(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
-const lock = holdfast.lock('thumbnails')
+const lock = holdfast.lock('lock:thumbnails')
 try {
   await lock.using({ leaseTime: 2_000, renew: true }, async ({ signal }) => {
     await sleep(2_500, undefined, { signal })

@@ -49,8 +49,8 @@ try {
   console.log(`two requests for one order at once: ${responses.join(' and ')}`)
   if (responses.join() !== '200,409') throw new Error('One payment and one refusal were expected')
 } finally {
-  // This example has all its responses by now. A real server must drain first: docs/shutdown.md has that
-  // code, and the times for longer work and for Docker.
+  // This example has all its responses by now. A real server must drain first: see
+  // docs/recipes/http-server.md.
   server.close().closeAllConnections()
   await holdfast.close()
   redis.disconnect()

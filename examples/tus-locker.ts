@@ -49,8 +49,8 @@ async function startServer(directory: string): Promise<{ url: string; close(): P
   return {
     url: `http://127.0.0.1:${String((server.address() as AddressInfo).port)}/files`,
     async close() {
-      // This example has all its responses by now. A real server must drain first: docs/shutdown.md has that
-      // code, and the times for longer work and for Docker.
+      // This example has all its responses by now. A real server must drain first: see
+      // docs/recipes/http-server.md.
       server.close().closeAllConnections()
       await holdfast.close()
     },

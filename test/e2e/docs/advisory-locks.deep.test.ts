@@ -11,7 +11,7 @@ import { readPage } from '../../support/manual.js'
 
 const page = readPage('docs/recipes/advisory-locks.md')
 const compile = (containing: string): string => transformSync(page.block(containing), { loader: 'ts' }).code
-const session = compile(".lock('report')")
+const session = compile(".lock('lock:report')")
 const transaction = compile('function removeAdmin')
 const leader = compile('.leader(')
 
@@ -43,10 +43,10 @@ async function openClient(): Promise<pg.Client> {
 test('the first example holds its lock during the work, whatever advisory lock is held', async () => {
   const [holdfast, client] = [await openHoldfast(), await openClient()]
   await client.query("SELECT pg_advisory_lock(hashtext('report'))")
-  const doWork = vi.fn(() => holdfast.lock('report').isLocked())
+  const doWork = vi.fn(() => holdfast.lock('lock:report').isLocked())
   await run(session, { holdfast, doWork })
   expect(doWork).toHaveResolvedWith(true)
-  expect(await holdfast.lock('report').isLocked()).toBe(false)
+  expect(await holdfast.lock('lock:report').isLocked()).toBe(false)
 })
 
 test('the advisory lock in a received transaction keeps the last admin', async () => {

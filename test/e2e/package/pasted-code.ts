@@ -9,7 +9,7 @@ import { root } from './consumer.js'
 export type Replacement = readonly [from: string | RegExp, to: string]
 
 export const SERVICE = readPage('docs/shutdown.md').block('function runService')
-export const HTTP_SERVER = readPage('docs/shutdown.md').block('function runServer')
+export const HTTP_SERVER = readPage('docs/recipes/http-server.md').block('function runServer')
 
 /** Returns the service's main program with one part, and without migrations. */
 export function serviceOf(part: string): string {

@@ -185,7 +185,7 @@ describe.concurrent('through a crash and a lost lease', () => {
     const [loser, last] = await holderFirst(a, b)
 
     await using holdfast = await connect(databaseUrl, { table: 'locks.holdfast_locks' })
-    await holdfast.lock('migrate').forceRelease()
+    await holdfast.lock('lock:migrate').forceRelease()
     await last.untilPrinted('begin')
     await using late = await start()
     expect(await loser.exitCode).toBe(1)

@@ -156,7 +156,7 @@ describe.each(['postgres', 'mysql'] as const)('with the dialect %s', (dialect) =
       await app.start(['replica.ts'], { ...env, CRASH: '1' }).ended
       // This saves the wait for the lease to expire.
       await using holdfast = await connect(url, { table: 'locks.holdfast_locks', commandTimeout: 20_000 })
-      await holdfast.lock('migrate').forceRelease()
+      await holdfast.lock('lock:migrate').forceRelease()
       await MYSQL_CLIENTS.mysql2(env.DATABASE_URL, 'DROP TABLE orders')
       await expect(app.run(['replica.ts'], env)).rejects.toThrow('Migration table is already locked')
 
