@@ -3,6 +3,8 @@
  * would alter get temporary names, and the `env` program restores the original names.
  */
 
+import { spawnSync } from 'node:child_process'
+
 /** The program that restores the environment. */
 export const ENV_PROGRAM = '/usr/bin/env'
 
@@ -38,6 +40,7 @@ export interface ShellEnvironment {
  */
 export function shellEnvironment(file: string, commandEnv: NodeJS.ProcessEnv): ShellEnvironment {
   const entries = Object.entries(commandEnv)
+  const expandsInEnv = hasUnusualNames(commandEnv) && hasSplitOption()
   const renamedVariables = entries
     .filter(([name]) => isAlteredByShell(name))
     .map(([name, value = ''], index) => [`holdfast_${String(index)}`, `${name}=${value}`] as const)
@@ -45,8 +48,9 @@ export function shellEnvironment(file: string, commandEnv: NodeJS.ProcessEnv): S
   const launcherArgs = [
     ENV_PROGRAM,
     ...[...SHELL_ADDED_VARIABLES, ...names].map((name) => `-u ${name}`),
-    '--',
-    ...names.map((name) => `"$${name}"`),
+    ...(expandsInEnv
+      ? [`-S "-- ${names.map((name) => `\\\${${name}}`).join(' ')}"`]
+      : ['--', ...names.map((name) => `"$${name}"`)]),
     // `env` would mistake a program path that contains `=` for a variable assignment. To avoid that, `env`
     // runs `nice -n 0`, which in turn runs the program at an unchanged priority.
     ...(file.includes('=') ? ['nice -n 0'] : []),
@@ -57,6 +61,23 @@ export function shellEnvironment(file: string, commandEnv: NodeJS.ProcessEnv): S
   }
 }
 
+/**
+ * Whether the launcher would put a variable such as `db.password` into the arguments of `env`, where `ps` shows it.
+ * That happens only with an `env` that lacks `-S`, such as BusyBox's.
+ */
+export function wouldShowVariables(commandEnv: NodeJS.ProcessEnv): boolean {
+  return hasUnusualNames(commandEnv) && !hasSplitOption()
+}
+
+function hasUnusualNames(commandEnv: NodeJS.ProcessEnv): boolean {
+  return Object.keys(commandEnv).some((name) => !IDENTIFIER.test(name))
+}
+
 function isAlteredByShell(name: string): boolean {
   return !IDENTIFIER.test(name) || SHELL_ADDED_VARIABLES.includes(name) || SHELL_SPECIAL_VARIABLES.test(name)
+}
+
+/** Whether `env` has the option `-S`, with which it expands variables by itself. */
+function hasSplitOption(): boolean {
+  return spawnSync(ENV_PROGRAM, ['-S', '-i'], { stdio: 'ignore' }).status === 0
 }
