@@ -97,15 +97,17 @@ describe('a fair lock with Redisson waiters', () => {
 
   test('removes an aborted Holdfast waiter from the queue, and subtracts its wait time from the deadlines of later waiters', async () => {
     await peer(C).tryWaiting({ leaseMs: LONG_MS })
+    // The first waiter's deadline is also corrected for the delay of its request, so ours is the second.
+    await peer(B).tryWaiting()
     const abort = new AbortController()
     const waiting = (await ours()).acquire({ signal: abort.signal, waitTime: 100_000 })
-    await queued(1)
+    await queued(2)
     await peer(A).tryWaiting()
     const before = Number(await peer(A).deadlineOf())
     abort.abort(new Error('enough'))
     await expect(waiting).rejects.toThrow('enough')
-    await queued(1)
-    expect(await peer(A).queue()).toEqual([A])
+    await queued(2)
+    expect(await peer(A).queue()).toEqual([B, A])
     expect(await peer(A).deadlineOf()).toBe(before - 100_000)
   })
 })

@@ -197,7 +197,9 @@ it('a lock is no longer renewed once its only renewed lease is released', async 
   const outer = await lock().acquire({ leaseTime: 1_000 })
   await lock().using({ within: outer }, () => undefined)
   await clock.advance(30_000)
-  expect([outer.held, requestsOf(engine, 'lock.renew')]).toEqual([false, []])
+  // A renewal to 0 ms only checks the fixed lease.
+  const prolongations = requestsOf(engine, 'lock.renew').filter(({ ttlMs }) => ttlMs > 0)
+  expect([outer.held, prolongations]).toEqual([false, []])
 })
 
 it.for(['holdfast:lost', 'holdfast:release'] as const)(

@@ -28,6 +28,7 @@ test.each([
         const results = Array.from({ length: COMMANDS }, () => failure(run(adapter, INCR)))
         // Emit in the same tick as the calls, before the client writes them.
         client.emit('reconnecting')
+        client.emit('connect')
         expect(await Promise.all(results)).toHaveLength(COMMANDS)
         expect(await server.send('GET', 'key')).toBeNull()
       }
