@@ -7,6 +7,7 @@ export const OP = {
   delete: 2,
   getData: 4,
   setData: 5,
+  getAcl: 6,
   sync: 9,
   ping: 11,
   getChildren: 12,

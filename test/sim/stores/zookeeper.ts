@@ -32,6 +32,7 @@ export const ZOOKEEPER_PORT = 2181
 export const FIRST_SESSION_ID = 0x5e551001n << 32n
 /** A real server looks for unused containers once a minute. More often, their removal meets more calls. */
 const CONTAINER_CHECKS_MS = [200, 2_000, 60_000]
+const ALL_PERMISSIONS = 31
 
 interface Session {
   readonly id: bigint
@@ -129,6 +130,9 @@ export class SimulatedZooKeeper implements Listener {
         return ERROR.none
       case OP.sync:
         return (writer) => writer.string(reader.string())
+      case OP.getAcl:
+        if (!this.tree.nodes.has(reader.string())) return ERROR.noNode
+        return (writer) => writer.int(1).int(ALL_PERMISSIONS).string('world').string('anyone')
       case OP.getEphemerals:
         return (writer) => writer.strings(this.tree.ephemeralsOf(session.id))
       case OP.getData:

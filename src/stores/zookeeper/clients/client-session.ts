@@ -1,6 +1,7 @@
 import { pause, type Clock } from '../../../util/clock.js'
 import { setReplyTimer, withTimeout } from '../../../util/timeouts.js'
 import { Connection, connectionLossError, type Reply, type ConnectResponse } from './connection.js'
+import { inheritAcl, NAMED_ACLS, type Acl } from './acl.js'
 import { ConnectFailures } from './connect-failures.js'
 import { LookupTimeoutError, type Endpoint } from './endpoints.js'
 import { hasCode, ZooKeeperError } from './errors.js'
@@ -8,7 +9,7 @@ import { logIn, type Login } from './login.js'
 import { EphemeralTracker } from './ephemeral-tracker.js'
 import { ReplyTimeout } from './reply-timeout.js'
 import { replyTimeoutMs } from './session-validity.js'
-import { CLOSE, NodeRequests, setWatches, type Request } from './requests.js'
+import { CLOSE, getAcl, NodeRequests, setWatches, type Request } from './requests.js'
 import { ServerList } from './server-list.js'
 import type {
   Children,
@@ -67,7 +68,7 @@ export class ClientSession {
   readonly #clock: Clock
   readonly #login: Login | undefined
   readonly #servers: ServerList
-  readonly #requests: NodeRequests
+  #requests: NodeRequests
   readonly #watches = new Watches()
   readonly #ephemeralTracker = new EphemeralTracker()
   readonly #failures = new ConnectFailures()
@@ -96,7 +97,7 @@ export class ClientSession {
     this.#clock = config.clock
     this.#login = user === undefined ? undefined : { user, password, method: login }
     this.#servers = new ServerList(address.servers)
-    this.#requests = new NodeRequests(address.root, config.acl)
+    this.#requests = new NodeRequests(address.root, NAMED_ACLS[config.acl ?? 'open'])
     this.#connectResponse = { id: 0n, password: NO_PASSWORD, timeoutMs: config.timeoutMs }
     this.#downSinceMs = this.#clock.now()
     void this.#connect()
@@ -203,10 +204,10 @@ export class ClientSession {
    * instead of `NodeExists`, because the server checks the parent's ACL first.
    */
   async ensureRoot(): Promise<void> {
-    const requests = new NodeRequests('', this.#config.acl)
     const rootSegments = this.#config.address.root.split('/')
     let permissionError: ZooKeeperError | undefined
     for (let depth = 2; depth <= rootSegments.length; depth++) {
+      const requests = new NodeRequests('', await this.#aclBelow(rootSegments.slice(0, depth - 1).join('/')))
       try {
         await this.send(requests.create(rootSegments.slice(0, depth).join('/'), NO_DATA, 'persistent'))
         permissionError = undefined
@@ -218,6 +219,23 @@ export class ClientSession {
       }
     }
     if (permissionError !== undefined && !(await this.hasRoot())) throw permissionError
+  }
+
+  /** Reads the root's ACL, from which the nodes that this session creates get theirs. */
+  async adoptRootAcl(): Promise<void> {
+    const { root } = this.#config.address
+    this.#requests = new NodeRequests(root, await this.#aclBelow(root))
+  }
+
+  async #aclBelow(serverPath: string): Promise<Acl> {
+    if (this.#config.acl !== undefined) return NAMED_ACLS[this.#config.acl]
+    try {
+      const { value } = await this.send(getAcl(serverPath === '' ? '/' : serverPath))
+      return inheritAcl(value, this.#login?.user)
+    } catch (error) {
+      if (hasCode(error, 'NoAuth', 'NoNode')) return NAMED_ACLS.open
+      throw error
+    }
   }
 
   /** Whether the root node exists. */

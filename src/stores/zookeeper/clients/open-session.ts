@@ -94,6 +94,7 @@ async function prepareRoot(
   // login with a `sync` request, which needs no permissions.
   if (address.root === '') await session.sync('/zookeeper')
   else if (!(await session.hasRoot()) && createRoot) await session.ensureRoot()
+  await session.adoptRootAcl()
 }
 
 /**

@@ -1,3 +1,4 @@
+import type { Acl, AclEntry } from './acl.js'
 import { serverError } from './errors.js'
 import type { JuteReader, JuteWriter } from './jute.js'
 import type { Children, CreatedNode, CreateMode, NodeData, Stat, MultiOp, MultiOpResult } from './session.js'
@@ -29,6 +30,7 @@ const OP = {
   delete: 2,
   getData: 4,
   setData: 5,
+  getAcl: 6,
   sync: 9,
   ping: 11,
   getChildren2: 12,
@@ -50,7 +52,6 @@ const CREATE_FLAGS: Readonly<Record<CreateMode, number>> = {
   container: 4,
 }
 
-const ALL_PERMISSIONS = 31
 const ANY_VERSION = -1
 /** The placeholder that a client sends in the error field of each operation header in a `multi` request. */
 const NO_ERROR = -1
@@ -87,6 +88,18 @@ export function setWatches(
   return buildRequestWithoutResult(OP.setWatches, 'set watches', { xid: XID.setWatches, write })
 }
 
+/** Builds the request that reads the ACL of a node. The path starts at `/` on the server. */
+export function getAcl(serverPath: string): Request<Acl> {
+  const write = (writer: JuteWriter): JuteWriter => writer.string(serverPath)
+  const read = (reader: JuteReader): Acl => {
+    const acl: AclEntry[] = []
+    for (let count = reader.int(); count > 0; count--)
+      acl.push({ permissions: reader.int(), scheme: reader.string(), id: reader.string() })
+    return acl
+  }
+  return { ...buildRequestWithoutResult(OP.getAcl, `read the ACL of ${serverPath}`, { write }), read }
+}
+
 function buildRequestWithoutResult(
   opcode: number,
   description: string,
@@ -95,13 +108,13 @@ function buildRequestWithoutResult(
   return { op: opcode, description, isWrite: false, write: noop, read: noop, ...overrides }
 }
 
-/** Builds the requests on znodes. Paths are relative to a root, and new nodes get the configured ACL. */
+/** Builds the requests on znodes. Paths are relative to a root, and new nodes get the given ACL. */
 export class NodeRequests {
   readonly #root: string
-  readonly #acl: 'open' | 'creator'
+  readonly #acl: Acl
 
   /** `root` is the prefix of all paths. An empty string means that paths start at `/` on the server. */
-  constructor(root: string, acl: 'open' | 'creator') {
+  constructor(root: string, acl: Acl) {
     this.#root = root
     this.#acl = acl
   }
@@ -203,9 +216,8 @@ export class NodeRequests {
   #encodeOp(writer: JuteWriter, operation: MultiOp): void {
     writer.string(this.serverPath(operation.path))
     if (operation.op === 'create') {
-      writer.buffer(operation.data).int(1).int(ALL_PERMISSIONS)
-      if (this.#acl === 'open') writer.string('world').string('anyone')
-      else writer.string('auth').string('')
+      writer.buffer(operation.data).int(this.#acl.length)
+      for (const { permissions, scheme, id } of this.#acl) writer.int(permissions).string(scheme).string(id)
       writer.int(CREATE_FLAGS[operation.mode])
       return
     }

@@ -18,8 +18,8 @@ export interface SessionConfig {
   /** How long to keep trying to open the session. */
   readonly openTimeoutMs: number
   readonly clock: Clock
-  /** Who may access new nodes: everyone, or only the user of this session. */
-  readonly acl: 'open' | 'creator'
+  /** Who may access new nodes: everyone, or only the user of this session. By default, the root's users. */
+  readonly acl?: 'open' | 'creator' | undefined
   /** How to authenticate with the address's user and password. @defaultValue `digest` */
   readonly login?: 'digest' | 'sasl' | undefined
   /** Whether opening a session creates a missing root. @defaultValue true */
