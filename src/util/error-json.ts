@@ -5,10 +5,7 @@
 import { EventEmitter } from 'node:events'
 import { isError, withoutSecrets } from './errors.js'
 
-/**
- * The maximum nesting depth that is copied. It limits the output for a long chain of causes or a large
- * callback result.
- */
+/** The maximum nesting depth that is copied. It limits the output for a long chain of causes. */
 const MAX_DEPTH = 16
 const MAX_COPIED_VALUES = 10_000
 
@@ -88,7 +85,7 @@ class JsonCopier {
     if (isFromHoldfast(value)) return this.#copyError(value, Object.keys(value))
     if (isError(value)) return this.#copyExternalError(value)
     if (Array.isArray(value)) return value.map((item) => this.copy(item))
-    // Any other object is user data, such as a callback's result. Respect its `toJSON` method, which may
+    // Any other object is user data, such as a value that a callback threw. Respect its `toJSON` method, which may
     // exist to hide secrets.
     const json: unknown = hasToJson(value) ? value.toJSON() : value
     if (json !== value) return this.copy(json)

@@ -1,11 +1,19 @@
 import { Socket } from 'node:net'
+import { inspect } from 'node:util'
 import { runInNewContext } from 'node:vm'
 import { describe, expect, test } from 'vitest'
 import { LeaseLostError, QuorumError, UnavailableError, WaitTimeoutError } from '../../../src/index.js'
 
 const logged = (value: unknown) => JSON.parse(JSON.stringify(value)) as Record<string, unknown>
 const causedBy = (cause: unknown) => new UnavailableError('No answer', 'job', { outcome: 'unknown', cause })
-const loggedValue = (value: unknown) => logged(new LeaseLostError('job', 'stolen', value))['value']
+const loggedValue = (value: unknown) => logged(Object.assign(causedBy(undefined), { value }))['value']
+
+test("a lost lease's error has the callback's result, but no way of logging it shows that", () => {
+  const error = new LeaseLostError('job', 'stolen', { accessToken: 'hunter2' })
+  const ownFields = Object.getOwnPropertyNames(error).map((name) => Reflect.get(error, name) as unknown)
+  expect(error.value).toEqual({ accessToken: 'hunter2' })
+  expect(inspect(error, { showHidden: true }) + JSON.stringify([error, ownFields])).not.toContain('hunter2')
+})
 
 describe('a Holdfast error serialised as JSON', () => {
   test('has its name, code, message and own fields, but no stack', () => {
@@ -95,7 +103,7 @@ describe('a Holdfast error serialised as JSON', () => {
     expect(logged(error)['cause']).toEqual({ name: 'Error', message: 'inner', cause: '[Circular]' })
   })
 
-  test('serialises a callback result that contains a BigInt, a socket, a throwing getter or a cycle', () => {
+  test('serialises a field that contains a BigInt, a socket, a throwing getter or a cycle', () => {
     const broken = {
       get field(): never {
         throw new Error('no')
@@ -112,7 +120,7 @@ describe('a Holdfast error serialised as JSON', () => {
     })
   })
 
-  test("writes a callback result as JSON.stringify does, using the result's own toJSON()", () => {
+  test('writes a field as JSON.stringify does, using its own toJSON()', () => {
     class Order {
       readonly id = 7
     }
