@@ -69,7 +69,13 @@ const userActions: fc.WeightedArbitrary<UserAction>[] = [
   { weight: 4, arbitrary: abandon },
   {
     weight: 5,
-    arbitrary: operation('fair.release', { name, owner, keepMs: leaseMsOrZero, tombstoneMs: leaseMsOrZero }),
+    arbitrary: operation('fair.release', {
+      name,
+      owner,
+      keepMs: leaseMsOrZero,
+      tombstoneMs: leaseMsOrZero,
+      longestTtlMs: leaseMsOrZero,
+    }),
   },
   {
     weight: 1,

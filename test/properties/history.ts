@@ -81,7 +81,13 @@ function lockActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operatio
     },
     {
       weight: 3,
-      arbitrary: operation('lock.release', { name, owner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }),
+      arbitrary: operation('lock.release', {
+        name,
+        owner,
+        keepMs: ttlMsOrZero,
+        tombstoneMs: ttlMsOrZero,
+        longestTtlMs: ttlMsOrZero,
+      }),
     },
     { weight: 2, arbitrary: operation('lock.renew', { ttlMs: renewalMs, holds: holds(owner) }) },
     { weight: 1, arbitrary: operation('lock.inspect', { name }) },
@@ -165,7 +171,10 @@ function spinActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operatio
   const tombstoneMs = ttlMsOrZero
   return [
     ...lockActions(owner),
-    { weight: 4, arbitrary: operation('spin.release', { name, owner, keepMs, tombstoneMs }) },
+    {
+      weight: 4,
+      arbitrary: operation('spin.release', { name, owner, keepMs, tombstoneMs, longestTtlMs: ttlMsOrZero }),
+    },
     { weight: 2, arbitrary: operation('spin.force', { name, owners: observedOwners(owner, 3) }) },
   ]
 }
@@ -174,7 +183,15 @@ function multiActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operati
   const names = fc.constantFrom([...NAMES], [...NAMES].reverse(), [NAMES[0]])
   return [
     { weight: 8, arbitrary: operation('multi.acquire', { names, owner, leaseMs: ttlMs, ...withoutWait }) },
-    { weight: 5, arbitrary: operation('multi.release', { names, owner, tombstoneMs: ttlMsOrZero }) },
+    {
+      weight: 5,
+      arbitrary: operation('multi.release', {
+        names,
+        owner,
+        tombstoneMs: ttlMsOrZero,
+        longestTtlMs: ttlMsOrZero,
+      }),
+    },
   ]
 }
 
@@ -183,7 +200,13 @@ function mutexActions(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operati
     { weight: 6, arbitrary: operation('mutex.acquire', { name, owner, leaseMs: ttlMs, ...withoutWaiter }) },
     {
       weight: 4,
-      arbitrary: operation('mutex.release', { name, owner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }),
+      arbitrary: operation('mutex.release', {
+        name,
+        owner,
+        keepMs: ttlMsOrZero,
+        tombstoneMs: ttlMsOrZero,
+        longestTtlMs: ttlMsOrZero,
+      }),
     },
     { weight: 2, arbitrary: operation('mutex.renew', { ttlMs: renewalMs, holds: holds(owner) }) },
     { weight: 1, arbitrary: operation('mutex.inspect', { name }) },

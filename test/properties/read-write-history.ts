@@ -43,7 +43,13 @@ function op<const O extends string>(word: O): fc.Arbitrary<O> {
 }
 
 function sideActions(word: 'read' | 'write'): fc.WeightedArbitrary<Operation>[] {
-  const releaseFields = { name, owner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }
+  const releaseFields = {
+    name,
+    owner,
+    keepMs: ttlMsOrZero,
+    tombstoneMs: ttlMsOrZero,
+    longestTtlMs: ttlMsOrZero,
+  }
   return [
     { weight: 2, arbitrary: operation(`${word}.leave`, { name, owner, count: lowerCount }) },
     { weight: 4, arbitrary: operation(`${word}.release`, { ...releaseFields }) },
@@ -56,7 +62,13 @@ function sideActions(word: 'read' | 'write'): fc.WeightedArbitrary<Operation>[] 
 /** Operations of a plain lock that mistakenly has the same name. Its owners differ, because each lease has its own. */
 function plainLockActions(): fc.WeightedArbitrary<Operation>[] {
   const plainOwner = fc.constantFrom(`${CLIENT}:4`, `${CLIENT}:5`)
-  const releaseFields = { name, owner: plainOwner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }
+  const releaseFields = {
+    name,
+    owner: plainOwner,
+    keepMs: ttlMsOrZero,
+    tombstoneMs: ttlMsOrZero,
+    longestTtlMs: ttlMsOrZero,
+  }
   const plainHolds = fc.array(fc.record({ name, owner: plainOwner }), { minLength: 1, maxLength: 2 })
   const owners = fc.array(plainOwner, { minLength: 1, maxLength: 2 })
   return [

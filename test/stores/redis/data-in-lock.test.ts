@@ -1,4 +1,4 @@
-/** The warning for an application that writes its own hash to the key of a lock. */
+/** An application writes its own hash to the key of a lock. */
 import { randomUUID } from 'node:crypto'
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest'
 import { connect, type Holdfast } from '../../../src/index.js'
@@ -7,6 +7,7 @@ import { collectEvents } from '../../contract/events.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
 
 const KEY = 'user:42'
+const DAY_MS = 86_400_000
 const MIN_HOLD = { minHold: 20_000 }
 const WARNING: unknown = expect.stringMatching(
   /key 'user:42' .* Stop every process .* Then give the lock a name/,
@@ -34,7 +35,12 @@ let warnings: unknown[]
 beforeAll(async () => {
   server = await startRedis()
   const rules = documentedAclRules(['fairLock', 'fencedLock', 'readWriteLock', 'once'], 'user:*')
-  const users = { all: rules, plain: documentedAclRules(['lock'], 'user:*'), mute: [...rules, '-publish'] }
+  const users = {
+    all: rules,
+    persistent: [...rules, '+persist'],
+    plain: documentedAclRules(['lock'], 'user:*'),
+    mute: [...rules, '-publish'],
+  }
   for (const [user, userRules] of Object.entries(users))
     await server.send('ACL', 'SETUSER', user, 'on', '>secret', ...userRules)
 })
@@ -54,11 +60,36 @@ function connectAs(user: string): Promise<Holdfast> {
 
 const writeRecord = (key = KEY): Promise<unknown> => server.send('HSET', key, 'plan', 'paid')
 
-test.each(Object.entries(USES))('%s warns of data in its hash, and still releases', async (_, use) => {
-  await using holdfast = await connectAs('all')
+test.each(Object.entries(USES))('%s warns of data in its hash, and leaves only that data', async (_, use) => {
+  await using holdfast = await connectAs('persistent')
   await use(holdfast, () => writeRecord())
   expect(warnings).toEqual([WARNING])
   expect(holdfast.stats()).toMatchObject({ held: 0, compensating: 0 })
+  expect([await server.send('HKEYS', KEY), await server.send('PTTL', KEY)]).toEqual([['plan'], -1])
+})
+
+test.each(Object.entries(USES))("%s leaves the application's own TTL on its data", async (_, use) => {
+  await using holdfast = await connectAs('persistent')
+  await use(holdfast, () => writeRecord().then(() => server.send('PEXPIRE', KEY, DAY_MS)))
+  expect(Math.round(Number(await server.send('PTTL', KEY)) / DAY_MS)).toBe(1)
+})
+
+test('a user who may not run PERSIST keeps the data for years', async () => {
+  await using holdfast = await connectAs('plain')
+  await holdfast.lock(KEY).using(() => writeRecord())
+  expect(await server.send('PTTL', KEY)).toBeGreaterThan(10_000 * DAY_MS)
+})
+
+test('data under a read lock is kept by the last reader, and the first leaves the lock intact', async () => {
+  await using holdfast = await connectAs('persistent')
+  const { read } = holdfast.readWriteLock(KEY)
+  const [first, last] = [await read.acquire(), await read.acquire()]
+  await writeRecord()
+  await first.release()
+  expect(await server.send('HGET', KEY, 'mode')).toBe('read')
+  expect(await server.send('PTTL', KEY)).toBeGreaterThan(0)
+  await last.release()
+  expect([await server.send('HKEYS', KEY), await server.send('PTTL', KEY)]).toEqual([['plan'], -1])
 })
 
 test.each(Object.entries(USES))("%s does not warn of Redisson's owners or its own fields", async (_, use) => {

@@ -1,6 +1,10 @@
 -- Removes an owner from a lock's hash. If keepMs > 0, the lock stays held for that long (the remainder of a minimum
 -- hold). Returns two flags, each 1 or 0: whether the owner was found, and whether this call released it.
+-- Include has-data first.
 local function releaseOwner(lock, owner, keepMs)
+  if keepMs > 0 and hasData(lock) then
+    keepMs = 0
+  end
   -- For the rest of the minimum hold time, a placeholder field replaces the owner's field. A delayed renewal
   -- or duplicate release by the owner therefore cannot extend that time.
   local suffix = ':0'
