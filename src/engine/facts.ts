@@ -300,8 +300,8 @@ export interface SqliteFacts {
   readonly sharedFileSystem: string | undefined
   /** The size of the write-ahead log. */
   readonly logBytes: number
-  /** Whether the file is mounted without its folder; undefined if the system does not say. */
-  readonly isMountedAlone: boolean | undefined
+  /** Whether the system says what is mounted, so that a file that is mounted without its folder is refused. */
+  readonly listsMounts: boolean
   /** Set if other processes could not tell that this one has ended. */
   readonly lacksReleaseOnExit?: boolean
   /** The number of hard links to the file. */

@@ -22,18 +22,11 @@ export function checkSqlite(facts: SqliteFacts, finding: FindingFactory): readon
           'processes on two machines, or in a virtual machine and its host, can hold the same lock.',
         remedy: `put the file on a local disk. ${MOVE_ADVICE}`,
       }),
-    facts.isMountedAlone === undefined && unknownMountFinding(finding),
-    facts.isMountedAlone === true &&
-      finding('warning', 'file-sharing', {
-        what: 'The lock file is mounted without its folder, so its -wal and -shm files are not shared.',
-        consequence:
-          'processes inside and outside this container can hold the same lock, and damage the file.',
-        remedy: `mount the folder instead. ${MOVE_ADVICE}`,
-      }),
+    !facts.listsMounts && unknownMountFinding(finding),
     linkCount > 1 &&
       finding('warning', 'file-sharing', {
         what: `The lock file has ${String(linkCount)} hard links.`,
-        consequence: 'processes that use different links do not share locks, and can damage the file.',
+        consequence: 'new processes refuse the file, because different links would not share their locks.',
         remedy: `use one path, or symbolic links. ${MOVE_ADVICE}`,
       }),
     otherTables.length > 0 &&

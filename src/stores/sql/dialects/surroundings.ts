@@ -1,16 +1,9 @@
 /** Queries about who else can reach the lock table, and which tools manage its schema. */
 import type { ApiAccess } from '../../../engine/facts.js'
+import { GRANTEE, hasRightsOf, selectWebGrants } from '../../../util/web-roles.js'
 import type { SqlDriver } from '../connections/driver.js'
 import { selectOnPrimary } from '../connections/mysql-primary.js'
 import type { Query } from './dialect.js'
-
-/** The roles as which Supabase, Neon's Data API and PostgREST's tutorial run requests from the web. */
-const API_ROLES = ['anon', 'anonymous', 'authenticated', 'web_anon']
-
-/** Returns SQL that tests whether the role `r` has the rights of a grantee. The id 0 stands for PUBLIC. */
-function hasRightsOf(grantee: string): string {
-  return `CASE ${grantee} WHEN 0 THEN true ELSE pg_has_role(r.oid, ${grantee}, 'USAGE') END`
-}
 
 /**
  * Finds the roles of a web API that may read or change the rows of a PostgreSQL table. Row-level security keeps a role
@@ -18,11 +11,7 @@ function hasRightsOf(grantee: string): string {
  */
 export function findApiAccess(table: string): Query<ApiAccess | undefined> {
   return {
-    text: `SELECT r.rolname::text, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END
-        FROM pg_catalog.pg_class AS c, aclexplode(c.relacl) AS a, pg_catalog.pg_roles AS r
-        WHERE c.oid = to_regclass($1::text) AND r.rolname IN ('${API_ROLES.join("', '")}') AND r.rolname <> current_user
-          AND a.privilege_type IN ('SELECT', 'INSERT', 'UPDATE', 'DELETE') AND ${hasRightsOf('a.grantee')}
-          AND has_schema_privilege(r.oid, c.relnamespace, 'USAGE')
+    text: `${selectWebGrants(`r.rolname::text, ${GRANTEE}`, 'to_regclass($1::text)')}
           AND (NOT c.relrowsecurity OR r.rolbypassrls OR EXISTS (
             SELECT FROM pg_catalog.pg_policy AS p, unnest(p.polroles) AS admitted (id)
             WHERE p.polrelid = c.oid AND p.polpermissive AND ${hasRightsOf('admitted.id')}))

@@ -1,24 +1,9 @@
 import { findApiAccess } from '../dialects/surroundings.js'
+import { canHideRowsSql } from '../row-security.js'
 import { firstRow, type FactQueries } from './query.js'
 
 const SETTINGS = ['fsync', 'synchronous_standby_names', 'default_transaction_read_only']
 
-/**
- * SQL that selects the row-level security policies that apply to the current user on the table aliased as
- * `c`. The role id 0 stands for PUBLIC.
- */
-const USER_POLICIES_SQL = `SELECT FROM pg_policy AS p WHERE p.polrelid = c.oid AND EXISTS (
-  SELECT FROM unnest(p.polroles) AS r (id) WHERE CASE r.id WHEN 0 THEN true ELSE pg_has_role(r.id, 'USAGE') END)`
-const POLICY_IS_UNCONDITIONAL = `concat(pg_get_expr(p.polqual, c.oid), pg_get_expr(p.polwithcheck, c.oid)) IN ('true', 'truetrue')`
-/**
- * SQL that tests whether row-level security can hide rows from the current user. No rows are hidden if every
- * command has a policy that allows all rows, and no restrictive policy has a condition.
- */
-const CAN_HIDE_ROWS_SQL = `row_security_active(c.oid) AND (
-  EXISTS (${USER_POLICIES_SQL} AND NOT p.polpermissive AND NOT ${POLICY_IS_UNCONDITIONAL})
-  OR EXISTS (SELECT FROM unnest(ARRAY['r', 'a', 'w', 'd']) AS command WHERE NOT EXISTS (
-    ${USER_POLICIES_SQL} AND p.polpermissive AND p.polcmd::text IN ('*', command) AND ${POLICY_IS_UNCONDITIONAL}
-      AND (p.polqual IS NOT NULL OR command = 'a'))))`
 /**
  * SQL that lists the columns for which an INSERT must supply a value. The list is empty if the table has a
  * BEFORE INSERT row trigger (`tgtype & 7 = 7`), because the trigger could fill in the values.
@@ -76,7 +61,7 @@ export const POSTGRES_FACT_QUERIES: FactQueries = {
     const [persistence, bytes, rows, rowSecurity] = firstRow(
       await query(
         `SELECT c.relpersistence::text, pg_total_relation_size(c.oid), pg_stat_get_live_tuples(c.oid),
-            (${CAN_HIDE_ROWS_SQL})::text
+            (${canHideRowsSql(['r', 'a', 'w', 'd'])})::text
           FROM pg_class AS c WHERE c.oid = to_regclass($1::text)`,
         [table],
       ),

@@ -1,4 +1,4 @@
-import { existsSync, statSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import type { SqliteAddress } from '../../address/sqlite.js'
 import { warn } from '../../../diagnostics.js'
 import { printable } from '../../../identity.js'
@@ -18,7 +18,7 @@ import { loadLibrary, type SqliteLibrary } from './library.js'
 import { connectToMissingFile } from './missing-file.js'
 import { checkBeforeWorkerOpens } from './other-data.js'
 import { Pacer } from './pacer.js'
-import { checkPath, describeFileSystem, isMountedAlone } from './paths.js'
+import { checkPath, describeFileSystem } from './paths.js'
 import { hasEnded, ownProcessId } from './processes.js'
 import { SqliteSubscriber } from './subscriber.js'
 
@@ -118,7 +118,6 @@ class FileDriver implements SqliteDriver {
         if (file === undefined) checkBeforeWorkerOpens(this.#path)
         file ??= LockFile.open(this.#library, this.#path, this.#onMoved)
         this.#warnOfSharedFolder(file)
-        this.#warnOfSeparateLogs(file)
         file.initialize()
         this.#warnOfOtherTables(file)
         this.#monitor(file)
@@ -156,19 +155,6 @@ class FileDriver implements SqliteDriver {
     if (sharedFileSystem !== undefined)
       this.#warnOnce(
         `the lock file is on a ${sharedFileSystem} file system, as Docker Desktop's bind mounts and WSL's /mnt/c are. Processes inside and outside the virtual machine can hold the same lock and damage the file. Stop them all, and move the files to a Docker volume or a folder on the Linux disk`,
-      )
-  }
-
-  /** SQLite keeps its log beside the name that it was given, so each name of a file has its own locks. */
-  #warnOfSeparateLogs({ realPath }: LockFile): void {
-    if (isMountedAlone(realPath) === true)
-      this.#warnOnce(
-        'the lock file is mounted without its folder. Processes inside and outside this container can hold the same lock and damage the file. Stop them all, then mount the folder instead',
-      )
-    const linkCount = statSync(realPath, { throwIfNoEntry: false })?.nlink ?? 0
-    if (linkCount > 1)
-      this.#warnOnce(
-        `the lock file has ${String(linkCount)} hard links. Processes that use different links can hold the same lock and damage the file. Stop them all, then use one path, or symbolic links`,
       )
   }
 

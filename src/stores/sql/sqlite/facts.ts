@@ -30,7 +30,7 @@ export async function collectFileFacts(
       realPath,
       ...describeFileSystem(dirname(realPath)),
       logBytes: statSync(`${realPath}-wal`, { throwIfNoEntry: false })?.size ?? 0,
-      isMountedAlone: isMountedAlone(realPath),
+      listsMounts: isMountedAlone(realPath) !== undefined,
       lacksReleaseOnExit: ownProcessId() === undefined,
       linkCount: stats?.nlink ?? 0,
       otherTables: otherTables.rows.map(([name]) => printable(String(name))),

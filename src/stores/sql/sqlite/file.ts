@@ -13,7 +13,7 @@ import {
   OTHER_TABLES,
   PAGE_BYTES,
 } from './other-data.js'
-import { checkPath, existsAs, identityOf } from './paths.js'
+import { checkPath, existsAs, identityOf, makePrivate } from './paths.js'
 import { signalWaiters } from './wake-file.js'
 
 /** The size of the write-ahead log above which it is checkpointed, and to which it is then truncated. */
@@ -65,6 +65,7 @@ export class LockFile {
     const identity = identityOf(path)
     this.#library = library
     this.#database = library.open(path)
+    if (identity === undefined) makePrivate(path)
     this.#identity = identity ?? identityOf(path)
     this.realPath = realpathSync(path)
   }

@@ -4,6 +4,7 @@
  */
 import {
   accessSync,
+  chmodSync,
   constants,
   existsSync,
   readFileSync,
@@ -115,6 +116,28 @@ export function checkPath(givenPath: string): void {
   for (const suffix of ['-wal', '-shm']) checkWritable(path + suffix, `The lock file's ${suffix} file`)
   // SQLite creates its other files there.
   checkWritable(folder, `The folder ${folder}`)
+  if (exists) checkSingleName(realpathSync(path), stats.nlink)
+}
+
+/** SQLite keeps its log beside the name that it was given, so each name of a file would have its own locks. */
+function checkSingleName(realPath: string, linkCount: number): void {
+  if (isMountedAlone(realPath) === true)
+    throw fileError(
+      'The lock file is mounted without its folder, so processes inside and outside this container could hold the same lock and damage the file. Stop them all, then mount the folder instead',
+    )
+  if (linkCount > 1)
+    throw fileError(
+      `The lock file has ${String(linkCount)} hard links, so processes that use different links could hold the same lock and damage the file. Stop any that use another link, and delete the other links: find them with \`find / -xdev -samefile\`. Symbolic links are safe. A backup by \`cp -al\` makes hard links, so leave this folder out of it`,
+    )
+}
+
+/** Makes a new lock file private, because whoever can read it can block the locks. Its other files take its mode. */
+export function makePrivate(path: string): void {
+  try {
+    chmodSync(path, 0o600)
+  } catch {
+    // Another user has just created the file, or the file system has no modes.
+  }
 }
 
 /** Checks that no folder on a path keeps this user out, which would make the rest of the path look missing. */

@@ -1,5 +1,6 @@
-/** Tests the creation of the lock table's schema, and the warnings about where the table was created. */
+/** Tests the creation of the lock table's schema, and what Holdfast does about the table's surroundings. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { SqlGuard } from '../../../../src/index.js'
 import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { findingText, problemCodes } from '../doctor.js'
@@ -86,6 +87,8 @@ test("Holdfast warns when it creates its table in the schema of Prisma's migrati
 
 describe('a lock table that the roles of a web API can reach', () => {
   const exposure = async (table: string) => findingText(await open(table).doctor(), 'table-exposed')
+  const isOpen = (table: string) =>
+    fixture.queryNumber(`SELECT has_table_privilege('anon', '${table}', 'DELETE')::int`)
   const createSchema = (name: string, grantees: string) =>
     fixture.query(`CREATE SCHEMA ${name}; GRANT USAGE ON SCHEMA ${name} TO ${grantees};
       ALTER DEFAULT PRIVILEGES IN SCHEMA ${name} GRANT ALL ON TABLES TO ${grantees}`)
@@ -94,25 +97,39 @@ describe('a lock table that the roles of a web API can reach', () => {
     ['direct', 'anon, authenticated'],
     ['inherited', 'web'],
     ['everybody', 'PUBLIC'],
-  ])('is reported with the statement that closes it (%s: %s)', async (schema, grantees) => {
-    const [table, warnings] = [`${schema}.Locks`, collectWarnings('HOLDFAST_TABLE_EXPOSED')]
+  ])('is closed at its creation, and reported if it is opened again (%s: %s)', async (schema, grantees) => {
+    const table = `${schema}.Locks`
     const statement = `REVOKE ALL ON "${schema}"."Locks" FROM ${grantees}`
-    const isOpen = () =>
-      fixture.queryNumber(`SELECT (has_table_privilege('anon', oid, 'DELETE') AND NOT relrowsecurity)::int
-        FROM pg_class WHERE oid = '${schema}."Locks"'::regclass`)
     await createSchema(schema, grantees)
     await useLock(table)
-    expect(warnings).toEqual([expect.stringContaining(statement)])
+    expect([await isOpen(`${schema}."Locks"`), await exposure(table)]).toEqual([0, ''])
+    await fixture.query(`GRANT ALL ON ${schema}."Locks" TO ${grantees}`)
     expect(await exposure(table)).toContain(statement)
-    expect(await isOpen()).toBe(1)
     await fixture.query(statement)
-    expect([await isOpen(), await exposure(table)]).toEqual([0, ''])
+    expect([await isOpen(`${schema}."Locks"`), await exposure(table)]).toEqual([0, ''])
+  })
+
+  test("is closed whatever its name, and keeps other roles' privileges", async () => {
+    await createSchema('odd', 'anon, plain')
+    await useLock('odd."a$holdfast$ %s"')
+    expect(await isOpen('odd."a$holdfast$ %s"')).toBe(0)
+    expect(await useLock('odd."a$holdfast$ %s"', fixture.unprivilegedUrl())).toBe('done')
+  })
+
+  test("is also closed if it is a guard's, whose statement leaves an existing table alone", async () => {
+    const { schema } = new SqlGuard({ table: 'guarded.fence' })
+    await createSchema('guarded', 'anon, authenticated')
+    await fixture.query(schema)
+    expect(await isOpen('guarded.fence')).toBe(0)
+    await fixture.query('GRANT ALL ON guarded.fence TO anon')
+    await fixture.query(schema)
+    expect(await isOpen('guarded.fence')).toBe(1)
   })
 
   test('is not reported while row-level security or the schema keeps those roles out', async () => {
     await createSchema('secured', 'anon')
     await useLock('secured.locks')
-    await fixture.query(`ALTER TABLE secured.locks ENABLE ROW LEVEL SECURITY;
+    await fixture.query(`GRANT ALL ON secured.locks TO anon; ALTER TABLE secured.locks ENABLE ROW LEVEL SECURITY;
       CREATE POLICY own ON secured.locks TO plain USING (true)`)
     expect(await exposure('secured.locks')).toBe('')
     await fixture.query('CREATE POLICY everybody ON secured.locks USING (true)')
@@ -127,15 +144,18 @@ test.each([
   ['TABLES IN SCHEMA public', 'published', true],
   ['TABLES IN SCHEMA public', 'unpublished.locks', false],
   ['TABLE orders', 'unlisted', false],
-])('with a publication FOR %s, the doctor and the creation of %s warn: %s', async (scope, table, warns) => {
-  const warnings = collectWarnings('HOLDFAST_TABLE_PUBLISHED')
+])('with a publication FOR %s, only the user may create %s: %s', async (scope, table, isRefused) => {
   const diagnose = async () => findingText(await open(table).doctor(), 'table-published')
   await fixture.query(`CREATE TABLE orders (id int); CREATE PUBLICATION reporting FOR ${scope}`)
   onTestFinished(async () => {
     await fixture.query('DROP PUBLICATION reporting; DROP TABLE orders')
   })
-  expect(await diagnose()).toMatch(warns ? '(reporting)' : /^$/)
+  expect(await diagnose()).toMatch(isRefused ? '(reporting)' : /^$/)
+  const outcome = await useLock(table).catch(String)
+  expect(outcome).toMatch(isRefused ? '(reporting)' : /^done$/)
+  if (table.startsWith('not_yet_made')) expect(await hasSchema('not_yet_made')).toBe(false)
+  const [, statements = ''] = /with:\n([^]*)\nHoldfast has not/.exec(outcome) ?? []
+  await fixture.query(statements)
   expect(await useLock(table)).toBe('done')
-  expect(warnings).toEqual(warns ? [expect.stringContaining('(reporting)')] : [])
   expect(await diagnose()).toBe('')
 })

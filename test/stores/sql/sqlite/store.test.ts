@@ -316,6 +316,24 @@ describe('a waiter', () => {
   })
 })
 
+test.each([
+  ['new files are private', undefined, 0o600],
+  ['an existing file keeps its mode, and gives it to the others', 0o660, 0o660],
+])('%s', async (_, givenMode, mode) => {
+  requirePosix()
+  const { path, url } = lockFileForTest()
+  if (givenMode !== undefined) {
+    writeFileSync(path, '')
+    chmodSync(path, givenMode)
+  }
+  await (await connect(url)).lock('job').acquire()
+  expect(['', '-wal', '-shm'].map((suffix) => statSync(path + suffix).mode & 0o777)).toEqual([
+    mode,
+    mode,
+    mode,
+  ])
+})
+
 describe('the -wake file', () => {
   test('gets the mode of the lock file despite the umask, so that other users can signal', () => {
     requirePosix()

@@ -222,7 +222,7 @@ test('the doctor notes that it cannot compare the databases of red lock members 
   )
 })
 
-test('the doctor warns about a SQLite lock file that is mounted without its folder, and says to stop before any move', () => {
+test('the doctor warns about a SQLite lock file that has hard links, and says to stop before any move', () => {
   const facts = {
     address: 'sqlite:/locks.db',
     dialect: 'sqlite',
@@ -230,8 +230,8 @@ test('the doctor warns about a SQLite lock file that is mounted without its fold
     isInMemory: false,
     sharedFileSystem: undefined,
     logBytes: 0,
-    isMountedAlone: true,
-    linkCount: 1,
+    listsMounts: true,
+    linkCount: 2,
     otherTables: [],
     missingTable: undefined,
   } as const
@@ -239,13 +239,13 @@ test('the doctor warns about a SQLite lock file that is mounted without its fold
     {
       code: 'file-sharing',
       severity: 'warning',
-      remedy: expect.stringMatching(/^mount the folder instead/) as unknown,
+      remedy: expect.stringMatching(/^use one path/) as unknown,
     },
   ])
-  expect(checkDatabase({ ...facts, isMountedAlone: undefined }, DEFAULT_OPTIONS)).toMatchObject([
+  expect(checkDatabase({ ...facts, listsMounts: false, linkCount: 1 }, DEFAULT_OPTIONS)).toMatchObject([
     { code: 'not-told', severity: 'note' },
   ])
-  const moves = checkDatabase({ ...facts, linkCount: 2, isInMemory: true }, DEFAULT_OPTIONS)
+  const moves = checkDatabase({ ...facts, sharedFileSystem: '9p', isInMemory: true }, DEFAULT_OPTIONS)
   expect(moves.filter(({ remedy }) => remedy.includes('stop all programs'))).toHaveLength(3)
 })
 
