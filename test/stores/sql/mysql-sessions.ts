@@ -21,6 +21,12 @@ export const MYSQL_DEFAULTS: readonly SessionDefault[] = [
   [READ_UNCOMMITTED, '@@transaction_isolation', 'READ-COMMITTED'],
   ['SET max_execution_time = 1', '@@max_execution_time', '21000'],
   [
+    "SET group_replication_consistency = 'EVENTUAL'",
+    '@@group_replication_consistency',
+    'BEFORE_ON_PRIMARY_FAILOVER',
+  ],
+  ["SET group_replication_consistency = 'BEFORE'", '@@group_replication_consistency', 'BEFORE'],
+  [
     "/*!90700 SET optimizer_switch = 'hypergraph_optimizer=on' */",
     "@@optimizer_switch LIKE '%hypergraph_optimizer=on%'",
     '0',

@@ -1,6 +1,9 @@
 import { IDLE_TRANSACTION_TIMEOUT_MS, type StatementResult, type SqlValue } from '../connections/driver.js'
 import { serverTimeoutMs } from './base-connection.js'
 
+/** Keeps Pgpool-II from sending a read to a standby, whatever its list of writing functions. */
+const ON_PRIMARY = '/*NO LOAD BALANCE*/'
+
 /** The operations that a session needs from a pg or postgres.js connection. */
 export interface PostgresWire {
   /** Sends one statement with the extended protocol. */
@@ -151,7 +154,7 @@ export class PostgresSession {
    */
   readonly send = async (text: string, values: readonly SqlValue[]): Promise<StatementResult> => {
     this.#takeWarning()
-    const result = await this.#send(text, values)
+    const result = await this.#send(text.startsWith('SELECT') ? ON_PRIMARY + text : text, values)
     const warning = this.#takeWarning()
     // Ignore warnings from ROLLBACK. After a failed COMMIT, it only warns that no transaction is open.
     if (warning === undefined || text === 'ROLLBACK') return result
