@@ -92,7 +92,10 @@ function valuesDiffer(previous: KeySnapshot, current: KeySnapshot): boolean {
   return (
     previous.type !== current.type ||
     previous.exact !== current.exact ||
-    previous.fingerprint !== current.fingerprint
+    previous.fingerprint !== current.fingerprint ||
+    (previous.wholeHash !== undefined &&
+      current.wholeHash !== undefined &&
+      previous.wholeHash !== current.wholeHash)
   )
 }
 

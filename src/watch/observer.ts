@@ -70,6 +70,8 @@ const MIN_READ_GAP_MS = 20
  * notifications work, it also re-reads all keys at this rate, in case a notification was lost.
  */
 const POLL_INTERVALS_PER_CHECK = 10
+/** Polling also hashes values of up to this many times `exactUpTo`, but less often. That takes about 10 ms for 1 MiB. */
+const WHOLE_SIZE_FACTOR = 16
 const MAX_KEYS_PER_READ = 100
 const RETRY_DELAY_MS = 1_000
 
@@ -324,6 +326,7 @@ export class KeyObserver {
     notificationsByKey: ReadonlyMap<string, NotificationSummary>,
   ): Promise<string | undefined> {
     const { exactBytes } = this.#config
+    const sizes = { exactBytes, wholeBytes: this.mode === 'polling' ? exactBytes * WHOLE_SIZE_FACTOR : 0 }
     const quietKeys = keys.filter((key) => !notificationsByKey.has(key))
     const memos = new Map(
       quietKeys.map((key) => [key, this.#trackedKeys.get(key)?.observation.snapshot.memo]),
@@ -332,7 +335,7 @@ export class KeyObserver {
     for (const batch of this.#splitIntoBatches(keys)) {
       for (let unreadKeys = batch; unreadKeys.length > 0;) {
         const sentAtMs = this.#runtime.clock.now()
-        const { snapshots } = await this.#send({ op: 'watch.snapshot', keys: unreadKeys, exactBytes, memos })
+        const { snapshots } = await this.#send({ op: 'watch.snapshot', keys: unreadKeys, ...sizes, memos })
         if (snapshots.length === 0) throw new Error('The server returned no result for the watched keys')
         const receivedAtMs = this.#runtime.clock.now()
         snapshots.forEach((snapshot, i) => {

@@ -45,7 +45,7 @@ export interface WatchOptions {
   readonly notifications?: 'auto' | 'off' | undefined
   /**
    * The size in bytes up to which values are compared in full, from 0 to 2^53−1. Larger values are compared
-   * by a sample.
+   * by a sample, and up to 16 times this size also in full, but less often.
    * @defaultValue 65 536
    */
   readonly exactUpTo?: number | undefined

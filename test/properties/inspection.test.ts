@@ -39,6 +39,7 @@ const step = fc.oneof(
   operation('watch.snapshot', {
     keys: fc.array(name, { minLength: 1 }),
     exactBytes: fc.constant(65_536),
+    wholeBytes: fc.constant(0),
     memos: fc.constant(undefined),
   }),
   operation('watch.scan', { pattern: fc.constantFrom('a:*', 'a:????', 'a:[lm]*'), cursor: fc.constant('0') }),

@@ -27,6 +27,8 @@ export interface WatchSnapshot {
    * hashed.
    */
   readonly exactBytes: number
+  /** The size up to which a sampled value also gets a `wholeHash`. */
+  readonly wholeBytes: number
   /** The last `memo` of each key that is not known to have been written since. */
   readonly memos?: ReadonlyMap<string, string | undefined> | undefined
 }
@@ -41,7 +43,9 @@ export interface KeySnapshot {
   readonly exact: boolean
   /** The remaining TTL; -1 if the key has none, and -2 if it does not exist. */
   readonly ttlMs: number
-  /** Set if the sample was costly. With it, the next snapshot may repeat the fingerprint of a value of unchanged size. */
+  /** A digest of the whole of a sampled value. It is renewed when the sample changes, and otherwise now and then. */
+  readonly wholeHash?: string
+  /** Set if a digest was costly. With it, the next snapshot may repeat that digest for a value that looks unchanged. */
   readonly memo?: string
 }
 

@@ -13,16 +13,16 @@ import type { ScriptRunner } from './script-runner.js'
 /** The snapshot script stops after reading this many bytes, which takes the server a few milliseconds. */
 const MAX_BYTES_PER_SNAPSHOT = 262_144
 const KEYS_PER_SCAN = 500
-const VALUES_PER_KEY = 5
+const VALUES_PER_KEY = 6
 
 /** The handlers for the operations that watch keys for changes. */
 export const watchHandlers: Handlers<WatchOperation, [ScriptRunner, Delivery], true> = {
   'watch.notifications': async (_operation, runner) => ({
     coverage: parseNotificationFlags(await runner.readConfig('notify-keyspace-events')),
   }),
-  'watch.snapshot': async ({ keys, exactBytes, memos: memosByKey }, runner, delivery) => {
+  'watch.snapshot': async ({ keys, exactBytes, wholeBytes, memos: memosByKey }, runner, delivery) => {
     const memos = keys.map((key) => memosByKey?.get(key) ?? '')
-    const args = { keys, exactBytes, budgetBytes: MAX_BYTES_PER_SNAPSHOT, memos }
+    const args = { keys, exactBytes, wholeBytes, budgetBytes: MAX_BYTES_PER_SNAPSHOT, memos }
     const reply = await runner.send(scripts.watchSnapshot, args, delivery)
     return { snapshots: 'values' in reply ? parseSnapshots(reply.values) : throwUnexpectedWrongType() }
   },
@@ -63,13 +63,17 @@ function parseNotificationFlags(flags: string | undefined): WatchNotificationsRe
 function parseSnapshots(values: readonly string[]): readonly KeySnapshot[] {
   const snapshots: KeySnapshot[] = []
   for (let i = 0; i + VALUES_PER_KEY <= values.length; i += VALUES_PER_KEY) {
-    const [type = 'none', fingerprint = '', exact, ttl, memo = ''] = values.slice(i, i + VALUES_PER_KEY)
+    const [type = 'none', fingerprint = '', exact, ttl, memo = '', wholeHash = ''] = values.slice(
+      i,
+      i + VALUES_PER_KEY,
+    )
     snapshots.push({
       type: type === 'none' ? undefined : type,
       fingerprint,
       exact: exact === '1',
       ttlMs: Number(ttl),
       ...(memo !== '' && { memo }),
+      ...(wholeHash !== '' && { wholeHash }),
     })
   }
   return snapshots

@@ -29,7 +29,13 @@ async function snapshot(
   exactBytes = 65_536,
   budgetBytes = BUDGET_BYTES,
 ): Promise<KeySnapshot[]> {
-  const { keys: names, args } = watchSnapshot.encode({ keys, exactBytes, budgetBytes, memos: [] })
+  const { keys: names, args } = watchSnapshot.encode({
+    keys,
+    exactBytes,
+    wholeBytes: 0,
+    budgetBytes,
+    memos: [],
+  })
   const reply = await fixture.raw.command(
     'EVAL',
     watchSnapshot.script.source,
@@ -39,7 +45,7 @@ async function snapshot(
   )
   const { values } = watchSnapshot.decode(reply as string[])
   return values.flatMap((type, i) =>
-    i % 5 === 0
+    i % 6 === 0
       ? [{ type, fingerprint: values[i + 1], exact: values[i + 2] === '1', ttl: Number(values[i + 3]) }]
       : [],
   )

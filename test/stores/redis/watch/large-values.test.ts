@@ -5,6 +5,9 @@ import { HOUR_MS, readyWatch, openWatchServer } from './fixture.js'
 
 const BIG = 'x'.repeat(10_000)
 
+const callsOf = (command: string, stats: string): number =>
+  Number(new RegExp(`cmdstat_${command}:calls=(\\d+)`).exec(stats)?.[1])
+
 test('a watch with keyspace notifications reports a write to a large value even if the write does not change the sampled fingerprint', async () => {
   await using fixture = await openWatchServer('KEA')
   await fixture.command('SET', 'a', BIG)
@@ -23,11 +26,11 @@ test('a watch with keyspace notifications reports a write to a large value even 
   await recorded.until('change a', 'create b')
 })
 
-test('a polling watch misses a change to the unsampled part of a large value, unless `exactUpTo` covers the whole value', async () => {
+test('a polling watch misses a change to the unsampled part of a value above 16 times `exactUpTo`, but not if `exactUpTo` covers the whole value', async () => {
   await using fixture = await openWatchServer('')
   await fixture.command('SET', 'a', BIG)
   const holdfast = fixture.holdfast()
-  const rough = await readyWatch(fixture, holdfast, { keys: 'a', interval: 20, exactUpTo: 5_000 })
+  const rough = await readyWatch(fixture, holdfast, { keys: 'a', interval: 20, exactUpTo: 500 })
   const exact = await readyWatch(fixture, holdfast, { keys: 'a', interval: 20 })
   await fixture.command('SETRANGE', 'a', 5_000, 'y')
   await exact.until('change a')
@@ -35,6 +38,35 @@ test('a polling watch misses a change to the unsampled part of a large value, un
   await exact.until('change a', 'change a')
   await rough.until('change a')
   expect(exact.changes.map(({ sampled }) => sampled)).toEqual([false, false])
+})
+
+const FIELDS = Array.from({ length: 2_000 }, (_, i) => [`field${i}`, crypto.randomUUID().repeat(4)]).flat()
+
+test.each([
+  ['string', 'get', ['SET', 'a', BIG.repeat(90)], ['SETRANGE', 'a', 5_000, 'y']],
+  ['hash', 'dump', ['HSET', 'a', ...FIELDS], ['HSET', 'a', 'field7', 'other']],
+] as const)(
+  'a polling watch reports a change in the middle of a large %s, although most polls do not read it',
+  async (_type, read, [create, ...value], [change, ...args]) => {
+    await using fixture = await openWatchServer('')
+    await fixture.command(create, ...value)
+    const recorded = await readyWatch(fixture, fixture.holdfast(), { keys: 'a', interval: 10 })
+    await fixture.resetCallCounts()
+    await eventually(async () => (await fixture.scriptCount()) >= 30, 'the watch has polled')
+    const stats = String(await fixture.command('INFO', 'commandstats'))
+    expect(callsOf(read, stats)).toBeLessThanOrEqual(Math.ceil(callsOf('type', stats) / 4))
+    expect(recorded.lines).toEqual([])
+    await fixture.command(change, ...args)
+    await recorded.until('change a')
+  },
+)
+
+test('a watch with keyspace notifications does not read a large value whole', async () => {
+  await using fixture = await openWatchServer('KEA')
+  const recorded = await readyWatch(fixture, fixture.holdfast(), { keys: 'a', interval: HOUR_MS })
+  await fixture.command('HSET', 'a', ...FIELDS)
+  await recorded.until('create a')
+  expect(await fixture.command('INFO', 'commandstats')).not.toContain('cmdstat_dump')
 })
 
 test.each(['', 'KEA'] as const)(
@@ -72,9 +104,7 @@ test('a polling watch reads huge elements once in ten polls, and still reports a
   await fixture.resetCallCounts()
   await eventually(async () => (await fixture.scriptCount()) >= 30, 'the watch has polled')
   const stats = String(await fixture.command('INFO', 'commandstats'))
-  const callsOf = (command: string): number =>
-    Number(new RegExp(`cmdstat_${command}:calls=(\\d+)`).exec(stats)?.[1])
-  const [pollCount, sampleCount] = [callsOf('type') / 2, callsOf('lindex') / 2]
+  const [pollCount, sampleCount] = [callsOf('type', stats) / 2, callsOf('lindex', stats) / 2]
   expect(sampleCount).toBeLessThanOrEqual(Math.ceil(pollCount / 10))
   await fixture.command('LSET', 'a', 0, `${HUGE.slice(0, 5_000)}y${HUGE.slice(5_001)}`)
   await recorded.until('change a')
