@@ -14,10 +14,10 @@ function launch(wrapper: string, ...command: string[]): string {
 
 test('variables whose names a shell drops reach the command without being arguments of a process', () => {
   requireLinux()
-  expect(launch('', ENV_PROGRAM, '-0').split('\0').slice(0, -1).toSorted()).toEqual(
+  expect(launch('', ENV_PROGRAM, '-0').split('\0').slice(0, -1).sort()).toEqual(
     Object.entries(VARIABLES)
       .map((entry) => entry.join('='))
-      .toSorted(),
+      .sort(),
   )
   const launcherArguments = launch('/bin/echo', 'job')
   expect(launcherArguments).toMatch(/^\/usr\/bin\/env .* job\n$/s)

@@ -30,9 +30,9 @@ async function createRoot(root: string, acl: Acl): Promise<void> {
 async function deleteAsStranger(lockPath: string): Promise<unknown> {
   await using stranger = await openTestSession(server().url)
   const [node] = (await stranger.children(lockPath)).names
-  return stranger.delete(`${lockPath}/${node}`).then(
+  return await stranger.delete(`${lockPath}/${node}`).then(
     () => 'deleted',
-    (error: { code: string }) => error.code,
+    (error: unknown) => (error as { code: string }).code,
   )
 }
 
