@@ -7,6 +7,7 @@ import { printable } from '../identity.js'
 import { Interrupt } from '../lease/commands/interrupt.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { Schedule, type Scheduled } from '../lease/hold/schedule.js'
+import { splitIntoBatches } from './batches.js'
 import {
   ABSENT,
   findDifferences,
@@ -72,7 +73,6 @@ const MIN_READ_GAP_MS = 20
 const POLL_INTERVALS_PER_CHECK = 10
 /** Polling also hashes values of up to this many times `exactUpTo`, but less often. That takes about 10 ms for 1 MiB. */
 const WHOLE_SIZE_FACTOR = 16
-const MAX_KEYS_PER_READ = 100
 const RETRY_DELAY_MS = 1_000
 
 /**
@@ -332,7 +332,7 @@ export class KeyObserver {
       quietKeys.map((key) => [key, this.#trackedKeys.get(key)?.observation.snapshot.memo]),
     )
     let unnotifiedChangedKey: string | undefined
-    for (const batch of this.#splitIntoBatches(keys)) {
+    for (const batch of splitIntoBatches(keys, this.#runtime.commands.engine)) {
       for (let unreadKeys = batch; unreadKeys.length > 0;) {
         const sentAtMs = this.#runtime.clock.now()
         const { snapshots } = await this.#send({ op: 'watch.snapshot', keys: unreadKeys, ...sizes, memos })
@@ -354,23 +354,6 @@ export class KeyObserver {
       }
     }
     return unnotifiedChangedKey
-  }
-
-  #splitIntoBatches(keys: readonly string[]): readonly (readonly string[])[] {
-    const { engine } = this.#runtime.commands
-    const unfilledBatches = new Map<string, string[]>()
-    const batches: string[][] = []
-    for (const key of keys) {
-      const batchKey = engine.batchKey(key)
-      const batch = unfilledBatches.get(batchKey)
-      if (batch !== undefined && batch.length < MAX_KEYS_PER_READ) batch.push(key)
-      else {
-        const newBatch = [key]
-        unfilledBatches.set(batchKey, newBatch)
-        batches.push(newBatch)
-      }
-    }
-    return batches
   }
 
   /**

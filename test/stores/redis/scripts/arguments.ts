@@ -50,7 +50,17 @@ export const locks = {
     const { lock = LOCK, owner = OWNER } = args
     const tombstone = `redisson_unlock_latch:{${lock}}:${owner}`
     const channel = `redisson_lock__channel:{${lock}}`
-    return { lock, tombstone, owner, channel, publish: 'PUBLISH', keepMs: 0, tombstoneMs: 0, ...args }
+    return {
+      lock,
+      tombstone,
+      owner,
+      channel,
+      publish: 'PUBLISH',
+      keepMs: 0,
+      tombstoneMs: 0,
+      longestTtlMs: 0,
+      ...args,
+    }
   },
   force(owners: readonly string[]): LockForceArgs {
     return { lock: LOCK, channel: LOCK_CHANNEL, publish: 'PUBLISH', owners }

@@ -18,7 +18,14 @@ const CHANNELS = [
 const keys = [...NAMES, ...TOMBSTONE_KEYS]
 const RESERVATIONS = TOMBSTONE_KEYS.map((tombstone) => tombstone.replace(OWNER, 'reservation'))
 const acquireArgs = { keys: [...keys, ...RESERVATIONS], owner: OWNER, leaseMs: 30_000, waitedMs: 0 }
-const releaseArgs = { keys, owner: OWNER, tombstoneMs: 0, publish: 'PUBLISH', channels: CHANNELS }
+const releaseArgs = {
+  keys,
+  owner: OWNER,
+  longestTtlMs: 0,
+  tombstoneMs: 0,
+  publish: 'PUBLISH',
+  channels: CHANNELS,
+}
 const ours = hash({ [OWNER]: '1' }, 30_000)
 
 let fixture: ScriptFixture

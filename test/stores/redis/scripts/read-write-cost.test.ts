@@ -29,7 +29,13 @@ afterAll(async () => {
 const enter = (i: number, leaseMs = leaseOf(i)) =>
   countCommands(scripts.readAcquire, { ...UNRESERVED, ...keysOf(ownerOf(i)), writer: '', count: 1, leaseMs })
 const leave = (i: number) =>
-  countCommands(scripts.readRelease, { ...keysOf(ownerOf(i)), ...publishArgs, keepMs: 0, tombstoneMs: 0 })
+  countCommands(scripts.readRelease, {
+    ...keysOf(ownerOf(i)),
+    ...publishArgs,
+    keepMs: 0,
+    longestTtlMs: 0,
+    tombstoneMs: 0,
+  })
 const renew = (i: number) =>
   countCommands(scripts.readRenew, { locks: [lock], ttlMs: 30_000, owners: [ownerOf(i)] })
 

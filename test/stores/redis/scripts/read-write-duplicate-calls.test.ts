@@ -31,7 +31,7 @@ const leaveRead = (owner: string, count: number) => fixture.run(scripts.readLeav
 const endRead = (owner: string, { tombstoneMs = 0 } = {}) =>
   fixture.run(
     scripts.readRelease,
-    { lock, tombstone: tombstoneOf(owner), owner, ...publishArgs, keepMs: 0, tombstoneMs },
+    { lock, tombstone: tombstoneOf(owner), owner, ...publishArgs, keepMs: 0, longestTtlMs: 0, tombstoneMs },
     { mayShorten: true },
   )
 const write = (owner: string, count = 1) =>
@@ -46,7 +46,15 @@ const write = (owner: string, count = 1) =>
 const endWrite = (owner: string, { tombstoneMs = 0 } = {}) =>
   fixture.run(
     scripts.writeRelease,
-    { lock, tombstone: tombstoneOf(`${owner}:write`), owner, ...publishArgs, keepMs: 0, tombstoneMs },
+    {
+      lock,
+      tombstone: tombstoneOf(`${owner}:write`),
+      owner,
+      ...publishArgs,
+      keepMs: 0,
+      longestTtlMs: 0,
+      tombstoneMs,
+    },
     { mayShorten: true },
   )
 const fieldsOf = async () => (await fixture.act(() => Promise.resolve())).keys[lock]?.value
@@ -179,7 +187,14 @@ describe('read/write lock scripts under adverse conditions', () => {
   test('free the lock and return `unannounced` if publishing fails', async () => {
     const refused = { ...publishArgs, publish: 'NOSUCHCOMMAND' }
     await read(OWNER)
-    const args = { lock, tombstone: tombstoneOf(OWNER), owner: OWNER, keepMs: 0, tombstoneMs: 0 }
+    const args = {
+      lock,
+      tombstone: tombstoneOf(OWNER),
+      owner: OWNER,
+      keepMs: 0,
+      longestTtlMs: 0,
+      tombstoneMs: 0,
+    }
     const reading = await fixture.run(scripts.readRelease, { ...args, ...refused })
     expect(reading).toEqual({ reply: { outcome: 'unannounced' }, keys: {}, messages: [] })
     await write(OWNER)

@@ -49,7 +49,16 @@ const write = (owner: string, leaseMs = 30_000, count = 1) =>
 const endRead = (owner: string, more: { keepMs?: number; tombstoneMs?: number } = {}) =>
   fixture.run(
     scripts.readRelease,
-    { lock, tombstone: tombstoneOf(owner), owner, ...publishArgs, keepMs: 0, tombstoneMs: 0, ...more },
+    {
+      lock,
+      tombstone: tombstoneOf(owner),
+      owner,
+      ...publishArgs,
+      keepMs: 0,
+      longestTtlMs: 0,
+      tombstoneMs: 0,
+      ...more,
+    },
     { mayShorten: true },
   )
 const endWrite = (owner: string, more: { keepMs?: number; tombstoneMs?: number } = {}) =>
@@ -61,6 +70,7 @@ const endWrite = (owner: string, more: { keepMs?: number; tombstoneMs?: number }
       owner,
       ...publishArgs,
       keepMs: 0,
+      longestTtlMs: 0,
       tombstoneMs: 0,
       ...more,
     },

@@ -15,7 +15,15 @@ beforeEach(() => fixture.clear())
 const acquire = (args: Partial<scripts.LockAcquireArgs> = {}) =>
   fixture.run(scripts.lockAcquire, locks.acquire(args))
 const release = (args: Partial<scripts.SpinReleaseArgs> = {}, mayShorten = false) => {
-  const all = { lock, tombstone: TOMBSTONE_KEY, owner: OWNER, keepMs: 0, tombstoneMs: 0, ...args }
+  const all = {
+    lock,
+    tombstone: TOMBSTONE_KEY,
+    owner: OWNER,
+    keepMs: 0,
+    longestTtlMs: 0,
+    tombstoneMs: 0,
+    ...args,
+  }
   return fixture.run(scripts.spinRelease, all, { mayShorten })
 }
 

@@ -125,7 +125,7 @@ describe('the watch snapshot script', () => {
 
   test('writes and publishes nothing', async () => {
     await fixture.raw.command('SET', 'k', 'one', 'PX', '90000')
-    const args = { keys: ['k', 'm'], exactBytes: 65_536, budgetBytes: BUDGET_BYTES, memos: [] }
+    const args = { keys: ['k', 'm'], exactBytes: 65_536, wholeBytes: 0, budgetBytes: BUDGET_BYTES, memos: [] }
     const { keys, messages } = await fixture.run(watchSnapshot, args)
     expect(keys).toEqual({ k: { type: 'string', value: 'one', ttl: expect.any(Number) as number } })
     expect(messages).toEqual([])

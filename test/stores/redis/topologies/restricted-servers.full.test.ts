@@ -28,7 +28,9 @@ describe.each(LIBRARIES)('a restricted server with %s', (library) => {
     await using crowd = new HoldfastGroup()
     const holdfast = await crowd.open(library, { kind: 'server', port: lacking.port })
     await expect(holdfast.permitSemaphore(library, { permits: 1 }).acquire()).rejects.toThrow(/needs TIME\b/)
-    await expect(holdfast.fencedLock(`fenced ${library}`).acquire()).rejects.toThrow(/needs INCR\b/)
+    await expect(holdfast.fencedLock(`fenced ${library}`).acquire()).rejects.toThrow(
+      /needs TIME; set fencingTokens: 'counter'/,
+    )
   })
 
   test.each(['a}b', 'a{b', '{}x'])(

@@ -77,7 +77,7 @@ test('a latch that was missing at the first read is watched from the next, and o
   await setter.close()
   // The server delivers a watch before any reply that shows the change.
   expect(await latch.getCount()).toBe(1)
-  expect(received).toContain('one')
+  expect(received).toContain('all')
 })
 
 test("a change of a semaphore's total wakes the waiters of another instance", async () => {

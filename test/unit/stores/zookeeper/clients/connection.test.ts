@@ -3,6 +3,7 @@ import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { ManualClock, systemClock } from '../../../../../src/util/clock.js'
+import { NAMED_ACLS } from '../../../../../src/stores/zookeeper/clients/acl.js'
 import { Connection } from '../../../../../src/stores/zookeeper/clients/connection.js'
 import { ZooKeeperError } from '../../../../../src/stores/zookeeper/clients/errors.js'
 import { JuteWriter } from '../../../../../src/stores/zookeeper/clients/jute.js'
@@ -10,7 +11,7 @@ import { ReplyTimeout } from '../../../../../src/stores/zookeeper/clients/reply-
 import { NodeRequests } from '../../../../../src/stores/zookeeper/clients/requests.js'
 
 const data = Buffer.from('data')
-const nodes = new NodeRequests('/base', 'open')
+const nodes = new NodeRequests('/base', NAMED_ACLS.open)
 const SESSION = { id: 7n, password: Buffer.alloc(16, 1) }
 
 /** A valid handshake reply, followed by valid replies to the requests in {@link sendAll}. */
