@@ -232,6 +232,7 @@ test('--acks, --renewals and their variables set the replication option', async 
   expect(await findingsWith({ HOLDFAST_ACKS: '2' }, '--acks', 'majority', '--renewals', 'false')).toMatch(
     /^(?![^]*unmet)[^]*renewals: false/,
   )
+  expect(await findingsWith({}, '--acks', '0')).toContain('{ acks: 0 }')
 })
 
 test.for([

@@ -1,4 +1,5 @@
 /** ioredis carries on in database 0 if the server refuses its SELECT. No lock may be taken there. */
+import { setImmediate } from 'node:timers/promises'
 import { connect } from 'holdfast'
 import { Cluster, Redis } from 'ioredis'
 import { expect, test } from 'vitest'
@@ -73,6 +74,28 @@ test.each([IOREDIS_5, IOREDIS_6])(
     await expect(one.holdfast.lock('a').acquire()).rejects.toThrow(REFUSAL)
   },
 )
+
+test('a new connection that is ready before its SELECT is answered carries no acquire', async () => {
+  await using server = await startRedis()
+  using proxy = await startProxy({ port: server.port })
+  const options = { db: 3, enableReadyCheck: false, disableClientInfo: true } as const
+  const client = new Redis(proxy.port, '127.0.0.1', options).on('error', () => undefined)
+  await using one = instanceOver(client, () => client.disconnect())
+  const lock = one.holdfast.lock('a')
+  await lock.using(() => undefined)
+  await forbidSelect(server)
+  // The first SELECT belongs to the handshake, and the second is Holdfast's.
+  let selects = 0
+  const answer = proxy.holdReplies(({ request }) => request?.name === 'SELECT' && ++selects === 2)
+  const isReady = new Promise((resolve) => client.once('ready', resolve))
+  proxy.cutAll()
+  await isReady
+  const attempt = lock.acquire()
+  await setImmediate()
+  answer.release()
+  await expect(attempt).rejects.toThrow(REFUSAL)
+  expect(await server.send('EXISTS', 'a')).toBe(0)
+})
 
 test('the connection for WAIT carries no acquire unless it has selected the database', async () => {
   await using servers = await startReplicas({ replicas: 1 })

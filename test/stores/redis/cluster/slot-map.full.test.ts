@@ -69,14 +69,16 @@ test.each(NODE_REDIS_CLIENTS)(
   60_000,
 )
 
-test.each(NODE_REDIS_CLIENTS)(
-  '$name keeps its map while the primary lists only some of the slots',
-  async ({ open }) => {
-    await using cluster = await startCluster({ primaries: 1, replicas: 0, noFailover: true })
+test.each(NODE_REDIS_CLIENTS.flatMap((client) => [1, 2].map((primaries) => ({ ...client, primaries }))))(
+  '$name keeps its map while one primary of $primaries lists only some of the slots',
+  async ({ open, primaries }) => {
+    await using cluster = await startCluster({ primaries, replicas: 0, noFailover: true })
     const [primary] = cluster.nodes as [RedisServer]
     const client = await open(cluster.port)
     using _closing = { [Symbol.dispose]: () => client.destroy() }
     const raw = client.raw as NodeRedisCluster
+    // The other primary's turn would bring the slot back, but not the same shard.
+    const [shard] = raw.slots
 
     await primary.send('CLUSTER', 'DELSLOTS', slotOf(KEY))
     await primary.send('CONFIG', 'RESETSTAT')
@@ -84,6 +86,7 @@ test.each(NODE_REDIS_CLIENTS)(
       refreshTopology(raw)
       return (await commandCount(primary, 'cluster\\|slots')) >= 3
     }, 'several reloads')
+    expect(raw.slots[0] === shard).toBe(true)
     expect(addressOf(raw, KEY)).toBe(`127.0.0.1:${primary.port}`)
   },
   60_000,

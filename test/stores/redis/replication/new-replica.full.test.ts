@@ -6,7 +6,7 @@ import { VALKEY_GLIDE_2, IOREDIS_6, NODE_REDIS_6 } from '../clients/variants.js'
 import { openInstance } from '../doctor/fixture.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy } from '../../../support/proxy.js'
-import { waitForReplicas } from '../../../support/replicas.js'
+import { waitForReplicas, writeThrough } from '../../../support/replicas.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { commandCount } from './fixture.js'
 
@@ -84,6 +84,41 @@ test(
     const lease = await lock.acquire({ waitTime: 20_000 })
     await eventually(async () => (await replica.send('EXISTS', 'nightly')) === 1, 'the replica has the lock')
     expect(await lease.release()).toBe('released')
+  },
+  TIMEOUT_MS,
+)
+
+test(
+  'a grant is undone if it cannot be sent again to wait for a newly joined replica',
+  async () => {
+    await using primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] })
+    using proxy = await startProxy({ port: primary.port })
+    await using one = await openInstance(IOREDIS_6, proxy.port)
+    const lock = one.holdfast.lock('nightly')
+    await lock.using(() => undefined)
+    await using _replica = await addReplica(primary)
+    await writeThrough(primary, 1, 'SET', 'confirmed', 1)
+    // The client's connection stays, but the one for WAIT cannot be opened.
+    proxy.refuse()
+    await expect(lock.tryAcquire({ leaseTime: 600_000 })).rejects.toMatchObject({
+      code: 'HOLDFAST_UNAVAILABLE',
+      message: expect.stringContaining('Cannot open a connection for WAIT') as unknown,
+    })
+    await eventually(async () => (await primary.send('EXISTS', 'nightly')) === 0, 'the grant is undone')
+  },
+  TIMEOUT_MS,
+)
+
+test(
+  'a prolongation fails if a replica that has joined since the grant does not acknowledge it',
+  async () => {
+    await using primary = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] })
+    await using one = await openInstance(IOREDIS_6, primary.port, { replication: { timeout: 100 } })
+    const lease = await one.holdfast.lock('nightly').acquire({ leaseTime: 600_000 })
+    await using replica = await addReplica(primary)
+    replica.pause()
+    using _resuming = { [Symbol.dispose]: () => replica.resume() }
+    await expect(lease.extend(900_000)).rejects.toMatchObject({ acks: 0, wanted: 1 })
   },
   TIMEOUT_MS,
 )

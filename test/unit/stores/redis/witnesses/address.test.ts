@@ -1,5 +1,11 @@
+import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { judgeAddress, type AddressHistory } from '../../../../../src/stores/redis/witnesses/address.js'
+import type { ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.js'
+import {
+  AddressRule,
+  judgeAddress,
+  type AddressHistory,
+} from '../../../../../src/stores/redis/witnesses/address.js'
 import { countJoining } from '../../../../../src/stores/redis/witnesses/witness.js'
 import { readingOf, RECORDINGS, type Scene } from './recordings.js'
 
@@ -34,6 +40,29 @@ describe.each(RECORDINGS)('the rule for one address on $server', ({ address }) =
     )
     expect(checks).toEqual([true, true, false])
   })
+
+  test.for([
+    ['the same server', 'dropped', /^0$/],
+    ['another server', 'lone', /leads to another server/],
+  ] as const)(
+    'lets the next call know that an overdue check has reached %s',
+    async ([, reached, outcome]) => {
+      let open = (): void => undefined
+      const ready = new Promise<void>((resolve) => (open = resolve))
+      const command = () => Promise.resolve(address[reached].info)
+      const adapter: Partial<ClientAdapter> = {
+        openPrimary: () => ({ ready, isOpen: true, command, close: () => undefined }),
+        onReadonly: () => undefined,
+      }
+      const rule = new AddressRule(adapter as ClientAdapter, 1, false)
+      const reading = readingOf(address.dropped)
+      const requiredAcks = () => rule.requiredAcks(reading.info, reading, 0).then(String, String)
+      expect(await requiredAcks()).toMatch(/no answer within/)
+      open()
+      await setImmediate()
+      expect(await requiredAcks()).toMatch(outcome)
+    },
+  )
 
   test('stops counting a replica that keeps confirming nothing', () => {
     const loading = edited(/,offset=\d+/, ',offset=0')

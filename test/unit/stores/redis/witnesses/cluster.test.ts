@@ -1,12 +1,12 @@
 import fc from 'fast-check'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import {
   judgeCluster,
   parseClusterNodes,
   ClusterWitness,
   type ClusterNode,
 } from '../../../../../src/stores/redis/witnesses/cluster.js'
-import type { ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.js'
+import { AdapterError, type ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.js'
 import { readingOf, RECORDINGS, type Scene } from './recordings.js'
 
 const nodesOf = ({ replies: [reply = ''] }: Scene) => parseClusterNodes(reply)
@@ -31,6 +31,17 @@ describe.each(RECORDINGS)('the witness in a cluster of $server', ({ cluster }) =
     expect([await ask(), await ask(), await ask()]).toMatchObject(
       [1, 1, 0].map((promotable) => ({ promotable })),
     )
+  })
+
+  test('remembers that a replica has just left the list, even if CLUSTER NODES then fails', async () => {
+    const withoutPings = cluster.healthy.replies.join().replace(/ \d{13}( \d{13})/g, ' 0$1')
+    const query = vi.fn<ClientAdapter['query']>().mockResolvedValue(withoutPings)
+    const adapter: Partial<ClientAdapter> = { query }
+    const witness = new ClusterWitness(adapter as ClientAdapter, 60_000)
+    const question = { ...readingOf(cluster.justKilled), key: '', known: 1 }
+    query.mockRejectedValueOnce(new AdapterError('gone', { kind: 'connection', outcome: 'not-applied' }))
+    await expect(witness.ask({ ...question, hasJustLostReplica: true })).rejects.toThrow('gone')
+    expect(await witness.ask({ ...question, hasJustLostReplica: false })).toEqual({ known: 1, promotable: 1 })
   })
 
   test('is absent with one shard', () => {

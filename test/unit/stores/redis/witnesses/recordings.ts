@@ -3,6 +3,10 @@ import { readFileSync } from 'node:fs'
 import { countReplicas, type ReplicaCounts } from '../../../../../src/engine/replicas.js'
 import type { InfoFields } from '../../../../../src/engine/facts.js'
 import { parseInfoFields } from '../../../../../src/stores/redis/clients/replies.js'
+import {
+  parseSentinelView,
+  type SentinelView,
+} from '../../../../../src/stores/redis/witnesses/sentinel-link.js'
 
 /** A primary's INFO, and the witness's replies at that moment. A Sentinel's replies are JSON with single quotes. */
 export interface Scene {
@@ -31,4 +35,9 @@ export const RECORDINGS = ['redis-7.0', 'redis-8.0', 'valkey-9'].map((server) =>
 export function readingOf(scene: Scene): ReplicaCounts & { readonly info: InfoFields } {
   const info = parseInfoFields(scene.info)
   return { info, ...countReplicas(info) }
+}
+
+/** Returns what the Sentinel knows in a scene. */
+export function viewOf({ replies }: Scene): SentinelView {
+  return parseSentinelView(replies.map((reply): unknown => JSON.parse(reply.replaceAll("'", '"'))))
 }

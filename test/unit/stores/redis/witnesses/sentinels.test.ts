@@ -10,10 +10,8 @@ import {
   isReplaced,
   judgeSentinels,
 } from '../../../../../src/stores/redis/witnesses/sentinels.js'
-import { readingOf, RECORDINGS, type Scene } from './recordings.js'
+import { readingOf, RECORDINGS, viewOf, type Scene } from './recordings.js'
 
-const viewOf = ({ replies }: Scene) =>
-  parseSentinelView(replies.map((reply): unknown => JSON.parse(reply.replaceAll("'", '"'))))
 const changed = (fields: InfoFields | undefined, changes: Record<string, string>): InfoFields =>
   new Map([...(fields ?? []), ...Object.entries(changes)])
 

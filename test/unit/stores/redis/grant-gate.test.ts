@@ -1,0 +1,56 @@
+import { expect, test } from 'vitest'
+import { newDelivery } from '../../../../src/engine/engine.js'
+import type { ClientAdapter } from '../../../../src/stores/redis/clients/adapter.js'
+import { GrantGate } from '../../../../src/stores/redis/grant-gate.js'
+import { ServerState } from '../../../../src/stores/redis/server-state.js'
+import { ManualClock } from '../../../../src/util/clock.js'
+import { markHandled } from '../../../faults/support/helpers.js'
+
+const ACQUIRE = { op: 'lock.acquire', name: 'a', owner: 'o:1', count: 1, leaseMs: 9_000 } as const
+
+/** Returns a gate whose server answers INFO with the fields that `answer` returns, and grants every acquire. */
+function gateOver(answer: (connection: { connectionGeneration: number }) => object) {
+  const clock = new ManualClock()
+  const adapter = {
+    connectionGeneration: 0,
+    primaryOf: () => '',
+    query: (): Promise<string> => {
+      const lines = Object.entries(answer(adapter)).map(([name, value]) => `${name}:${String(value)}`)
+      return Promise.resolve(lines.join('\r\n'))
+    },
+  } satisfies Partial<ClientAdapter>
+  const state = new ServerState(adapter as Partial<ClientAdapter> as ClientAdapter, clock, 60_000)
+  const granted = Promise.resolve({ outcome: 'granted' } as const)
+  const gate = new GrantGate(state, clock, { execute: () => granted as Promise<never> })
+  return async (delivery = newDelivery()) => {
+    const reply = markHandled(gate.admit<typeof ACQUIRE>(ACQUIRE, granted, delivery))
+    await clock.advance(10_000)
+    return reply
+  }
+}
+
+test('a grant is not admitted by a reading that was under way when the client reconnected', async () => {
+  const admit = gateOver((connection) => {
+    if (connection.connectionGeneration > 0)
+      return { run_id: 'new', server_time_usec: 101e6, uptime_in_seconds: 0 }
+    connection.connectionGeneration = 1
+    return { run_id: 'old', server_time_usec: 100e6, uptime_in_seconds: 100 }
+  })
+  const delivery = newDelivery()
+  expect(await admit(delivery)).toEqual({ outcome: 'granted' })
+  expect(delivery.obstacle).toMatch(/has just restarted/)
+})
+
+test('a grant that is withheld because of evictions has an unknown outcome, so that the caller undoes it', async () => {
+  const full = { run_id: 'a', uptime_in_seconds: 1, maxmemory: 1, used_memory: 1 }
+  let evicted = 0
+  const admit = gateOver(() => ({
+    ...full,
+    maxmemory_policy: 'allkeys-random',
+    evicted_keys: (evicted += 100),
+  }))
+  await expect(admit()).rejects.toMatchObject({
+    message: expect.stringContaining('is evicting keys') as unknown,
+    outcome: 'unknown',
+  })
+})
