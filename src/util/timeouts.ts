@@ -31,21 +31,33 @@ export function stalledMs(tookMs: number, timeoutMs: number): number {
 interface TimerOptions {
   readonly clock: Clock
   readonly keepAlive: boolean
+  /** The timeout is split into this many timers in a row, so that one stall uses up only one of them. Defaults to 1. */
+  readonly slices?: number
 }
+
+/**
+ * The `slices` for each step of a renewal. A holder may block the event loop for seconds in every turn, and a step that
+ * is given up, with its connection, takes more turns to repeat than the lease has left.
+ */
+export const RENEWAL_SLICES = 4
 
 /** Sets the timeout of a wait for I/O. Unlike a plain timer, it grants {@link stallGraceMs} once. */
 export function setReplyTimer(
   onTimeout: () => void,
   timeoutMs: number,
-  { clock, keepAlive }: TimerOptions,
+  { clock, keepAlive, slices = 1 }: TimerOptions,
 ): Timer {
-  const deadlineMs = clock.now() + timeoutMs
+  const sliceMs = timeoutMs / slices
+  let deadlineMs = clock.now() + sliceMs
   const onDeadline = (): void => {
     const graceMs = stallGraceMs(deadlineMs, clock.now())
-    if (graceMs === 0) onTimeout()
+    slices -= 1
+    deadlineMs = clock.now() + sliceMs
+    if (slices > 0) timer = clock.setTimer(onDeadline, sliceMs, keepAlive)
+    else if (graceMs === 0) onTimeout()
     else timer = clock.setTimer(onTimeout, graceMs, keepAlive)
   }
-  let timer = clock.setTimer(onDeadline, timeoutMs, keepAlive)
+  let timer = clock.setTimer(onDeadline, sliceMs, keepAlive)
   return {
     cancel: () => timer.cancel(),
     keepAlive(on) {
@@ -59,12 +71,17 @@ export function setReplyTimer(
  * Awaits `work`, but rejects after `timeoutMs`. Without a timeout, a client library would wait forever for a
  * server that accepts connections and never replies.
  */
-export function withTimeout<T>(timeoutMs: number, work: Promise<T>, keepAlive: boolean): Promise<T> {
+export function withTimeout<T>(
+  timeoutMs: number,
+  work: Promise<T>,
+  keepAlive: boolean,
+  slices = 1,
+): Promise<T> {
   return new Promise((resolve, reject) => {
     const onTimeout = (): void => {
       reject(new Error(`no answer within ${String(timeoutMs)} ms`))
     }
-    const timer = setReplyTimer(onTimeout, timeoutMs, { clock: systemClock, keepAlive })
+    const timer = setReplyTimer(onTimeout, timeoutMs, { clock: systemClock, keepAlive, slices })
     work
       .finally(() => {
         timer.cancel()

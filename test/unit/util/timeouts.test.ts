@@ -26,3 +26,15 @@ test('withTimeout rejects soon after a stall if there is no reply', async () => 
   await expect(result).rejects.toThrow('no answer within 1000 ms')
   expect(performance.now()).toBe(2_100)
 })
+
+test('withTimeout in slices rejects at the same deadline', async () => {
+  await expect(withTimeout(1_000, never, true, 4)).rejects.toThrow('no answer within 1000 ms')
+  expect(performance.now()).toBe(1_000)
+})
+
+test('a stall uses up only one slice of a timeout', async () => {
+  const result = withTimeout(1_000, never, true, 4)
+  currentSimulation().block(2_000)
+  await expect(result).rejects.toThrow('no answer within 1000 ms')
+  expect(performance.now()).toBe(2_750)
+})

@@ -1,4 +1,5 @@
 /** The witness in a cluster: the other primaries, as `CLUSTER NODES` on this one reports them. */
+import { RENEWAL_SLICES } from '../../../util/timeouts.js'
 import { AdapterError, type ClientAdapter } from '../clients/adapter.js'
 import { withReplyTimeout } from '../errors.js'
 import { peersToBlockElection, SILENCE_MARGIN_MS } from './witness.js'
@@ -96,8 +97,8 @@ export class ClusterWitness implements Witness {
 
   async #readNodes(key: string): Promise<readonly ClusterNode[]> {
     try {
-      const reply = await withReplyTimeout(this.#timeoutMs, this.#adapter.query(['CLUSTER', 'NODES'], key))
-      return parseClusterNodes(String(reply))
+      const reply = this.#adapter.query(['CLUSTER', 'NODES'], key)
+      return parseClusterNodes(String(await withReplyTimeout(this.#timeoutMs, reply, RENEWAL_SLICES)))
     } catch (error) {
       if (error instanceof AdapterError && error.kind === 'refused') return []
       throw error

@@ -1,6 +1,6 @@
 /** With no options, only whoever decides failovers may lower the number of replicas that a write waits for. */
 import assert from 'node:assert/strict'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { connect, createHoldfast, type Holdfast, type HoldfastOptions } from 'holdfast'
 import { Redis } from 'ioredis'
 import { createSentinel } from 'redis'
@@ -340,6 +340,20 @@ describe('behind one address', { timeout: 120_000 }, () => {
     await extension
     expect(await commandCount(servers.primary, 'evalsha')).toBe(evalshas)
     await lease.release()
+  })
+
+  test('a lease is renewed although every turn of the event loop outlasts the timeouts', async () => {
+    await using servers = await startReplicas({ replicas: 1 })
+    const options = { commandTimeout: 500, lockWatchdogTimeout: 18_000 }
+    // The proxy shares this event loop, so that a reply takes several turns.
+    using address = await startProxy({ port: servers.primary.port })
+    const holdfast = await open('ioredis 6', { kind: 'server', port: address.port }, options)
+    const lease = await holdfast.lock('a').acquire(PATIENT)
+    for (let turn = 0; turn < 12; turn++) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_600)
+      await nextTurn()
+    }
+    expect(lease.held).toBe(true)
   })
 
   test("a replica that was removed while a process was idle does not fail that process's next attempt", async () => {
