@@ -1,8 +1,15 @@
 // The stores that the built package loads on first use, so that users of other stores do not pay for parsing
 // them. The build replaces this file with one that requires a chunk per store: see tools/build/store-chunks.mjs.
+import * as memory from './memory/backend.js'
 import * as sql from './sql/index.js'
 import * as sqlite from './sql/sqlite/index.js'
 import * as zookeeper from './zookeeper/backend.js'
+
+/**
+ * Returns the memory store. Its chunk has the model, which the stores below share.
+ * @throws TypeError if its file cannot be loaded
+ */
+export const loadMemoryStore = (): typeof memory => memory
 
 /**
  * Returns the SQL store.

@@ -2,16 +2,17 @@
 //
 // A store's chunk exports a function that receives the exports of the main chunk. If it required the main chunk
 // instead, it would get a second copy after `jest.resetModules()`, or that of another version after a deployment.
-// The SQLite chunk receives the exports of the SQL chunk in the same way.
+// In the same way, the SQLite chunk receives the SQL chunk, and all receive the memory chunk, which has the model.
 // A chunk's file name contains a hash of its content, so a process never runs store code of another version.
 import { join } from 'node:path'
 
 const src = join(import.meta.dirname, '../../src')
 const ON_DEMAND_MODULE = join(src, 'stores/on-demand.ts')
 const REQUIRE_MAIN_CHUNK = 'require("./holdfast.cjs")'
-const REQUIRE_SQL_CHUNK = /require\("\.\/sql-[^"]+"\)/
+const REQUIRE_STORE_CHUNK = /require\("\.\/(memory|sql)-[^"]+"\)/g
 
 const STORES = [
+  { name: 'memory', entry: 'stores/memory/backend.ts', loader: 'loadMemoryStore' },
   { name: 'sql', entry: 'stores/sql/index.ts', loader: 'loadSqlStore' },
   { name: 'sqlite', entry: 'stores/sql/sqlite/index.ts', loader: 'loadSqliteStore' },
   { name: 'zookeeper', entry: 'stores/zookeeper/backend.ts', loader: 'loadZooKeeperStore' },
@@ -39,10 +40,17 @@ export const storeChunksPlugin = {
     return [`import { loadOnce } from './load-once.js'`, ...loaders].join('\n')
   },
 
-  // The path is a string literal, so that an application's bundler includes the chunk.
-  resolveFileUrl: ({ relativePath }) => `require('./${relativePath}')(exports, loadSqlStore)`,
+  // Without this import, the modules of the model would be spread over a chunk for each set of stores that shares them.
+  transform(code, id) {
+    const [memory, ...others] = STORES.map(({ entry }) => join(src, entry))
+    return others.includes(id) ? `${code}\nimport ${JSON.stringify(memory)}` : null
+  },
 
-  banner: (chunk) => (isStoreChunk(chunk) ? 'module.exports = (function (mainChunk, loadSqlChunk) {' : ''),
+  // The path is a string literal, so that an application's bundler includes the chunk.
+  resolveFileUrl: ({ relativePath }) =>
+    `require('./${relativePath}')(exports, { memory: loadMemoryStore, sql: loadSqlStore })`,
+
+  banner: (chunk) => (isStoreChunk(chunk) ? 'module.exports = (function (mainChunk, loadChunk) {' : ''),
   intro: (chunk) => (isStoreChunk(chunk) ? 'const exports = {};' : ''),
   footer: (chunk) => (isStoreChunk(chunk) ? 'return exports;\n});' : ''),
 
@@ -50,10 +58,10 @@ export const storeChunksPlugin = {
     if (!isStoreChunk(chunk)) return null
     const linkedCode = code
       .replace(REQUIRE_MAIN_CHUNK, 'mainChunk')
-      .replace(REQUIRE_SQL_CHUNK, 'loadSqlChunk()')
+      .replace(REQUIRE_STORE_CHUNK, 'loadChunk.$1()')
     if (linkedCode.includes('require("./') || !code.includes(REQUIRE_MAIN_CHUNK))
       this.error(
-        `The ${chunk.name} store must import only the main and SQL chunks, but imports ${chunk.imports.join(', ')}`,
+        `The ${chunk.name} store must import only the main, memory and SQL chunks, but imports ${chunk.imports.join(', ')}`,
       )
     return linkedCode
   },
