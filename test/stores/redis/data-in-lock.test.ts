@@ -74,6 +74,19 @@ test.each(Object.entries(USES))("%s leaves the application's own TTL on its data
   expect(Math.round(Number(await server.send('PTTL', KEY)) / DAY_MS)).toBe(1)
 })
 
+test.each([0, 1])(
+  'a multi-lock keeps the data under member %i if only that one was extended',
+  async (index) => {
+    await using holdfast = await connectAs('persistent')
+    const key = `user:${index}`
+    await holdfast.multiLock([holdfast.lock('user:0'), holdfast.lock('user:1')]).using(async ({ leases }) => {
+      await leases[index]?.extend(DAY_MS)
+      await writeRecord(key)
+    })
+    expect(await server.send('PTTL', key)).toBe(-1)
+  },
+)
+
 test('a user who may not run PERSIST keeps the data for years', async () => {
   await using holdfast = await connectAs('plain')
   await holdfast.lock(KEY).using(() => writeRecord())

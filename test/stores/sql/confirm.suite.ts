@@ -9,6 +9,7 @@ import {
   type HoldfastOptions,
   type Lease,
   type LeaseLostError,
+  type MultiLease,
 } from '../../../src/index.js'
 import { POOLS, type OpenPool } from '../../contract/sql-contracts.js'
 import { Gate, TrackedPromise } from '../../contract/concurrency.js'
@@ -181,12 +182,14 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
       }
       type Look = (lease: Lease) => unknown
       const nothing: Look = () => undefined
+      const lastMember = (lease: Lease | MultiLease) => ('leases' in lease ? lease.leases.at(-1) : lease)
       const cases: readonly [before: Look, after: Look, outcome: string][] = [
         [nothing, nothing, 'resolved'],
         [({ held }) => held, nothing, 'resolved'],
         [({ signal }) => signal, nothing, 'expired'],
         [nothing, ({ signal }) => signal, 'expired'],
         [nothing, ({ held }) => held, 'expired'],
+        [nothing, (lease) => lastMember(lease)?.held, 'expired'],
         [nothing, (lease) => lease.confirm(inTransaction).catch(() => undefined), 'expired'],
       ]
       const calls: Promise<string>[] = []

@@ -301,6 +301,13 @@ describe('a latch with a TTL', () => {
     expect(runtime.stats()).toEqual(IDLE)
   })
 
+  it('rejects if the store drops the round between the last two reads', async () => {
+    const { store, end } = await nearExpiry(0)
+    const state = store.read('x')
+    store.write('x', { ...state, round: { id: 'set', undone: 0, endMs: state.expiresAtMs } })
+    expect(await end()).toMatchObject(EXPIRED)
+  })
+
   it('opens after the last count-down, even if its message is lost and the next read is too late', async () => {
     const { store, clock, end } = await nearExpiry(500)
     const operation = { op: 'latch.countDown', name: 'x', request: 'last', requestMs: TTL_MS } as const
