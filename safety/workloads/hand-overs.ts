@@ -31,6 +31,8 @@ const POLL_INTERVAL_MS = 20_000
  */
 const MAX_HOLD_MS = 8
 const MAX_WAKEUP_DELAY_MS = 2_000
+/** A longer preparation may hide a restart after the waiter's first grant, whose pause would outlast `RECOVERY_MS`. */
+const MAX_PREPARATION_MS = 1_000
 /** The name of the fault that drops release notifications for good, so that waiters find out only by polling. */
 export const LOST_NOTIFICATIONS_FAULT_NAME = 'notifications lost'
 /** Subscriptions are restored within this time after a fault. */
@@ -70,8 +72,14 @@ export async function handOverRound(
   try {
     const options = { waitTime: LEASE_MS, leaseTime: LEASE_MS }
     // An instance's first grant from a restarted server pauses, which must not count as a missed notification.
-    await (await waiterMode.acquirer.acquire(options)).release()
+    const firstLease = await waiterMode.acquirer.acquire(options)
+    const firstGrantAt = now()
+    await firstLease.release()
     const lease = await holderMode.acquirer.acquire(options)
+    if (now() - firstGrantAt > MAX_PREPARATION_MS) {
+      await lease.release()
+      return undefined
+    }
     const waiterGrant = waitForGrant(
       waiterMode,
       participants.polls ? undefined : POLL_INTERVAL_MS,
