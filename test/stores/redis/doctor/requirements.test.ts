@@ -35,6 +35,8 @@ const DIRECT_COMMANDS: Readonly<Partial<Record<ObjectKind, readonly string[]>>> 
   identity: ['set', 'get', 'del'],
   locks: ['scan'],
 }
+/** A command that a script can do without, which `data-in-lock.test.ts` shows. */
+const OPTIONAL_COMMANDS: Readonly<Record<string, string>> = { 'include/keep-data': 'persist' }
 /** Script folders that belong to no object. */
 const SHARED_FOLDERS = ['doctor', 'include']
 
@@ -48,7 +50,8 @@ function commandsIn(file: string, seen = new Set<string>()): readonly string[] {
   )
   const more = included.filter((name) => !seen.has(name))
   for (const name of more) seen.add(name)
-  return [...called, ...more.flatMap((name) => commandsIn(`include/${name}`, seen))]
+  const required = called.filter((command) => command !== OPTIONAL_COMMANDS[file])
+  return [...required, ...more.flatMap((name) => commandsIn(`include/${name}`, seen))]
 }
 
 /** Resolves a command that a script passes as a variable: the entries of a table, or none for the publish command. */
