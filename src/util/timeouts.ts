@@ -36,10 +36,10 @@ interface TimerOptions {
 }
 
 /**
- * The `slices` for each step of a renewal. A holder may block the event loop for seconds in every turn, and a step that
+ * The timer for each step of a renewal. A holder may block the event loop for seconds in every turn, and a step that
  * is given up, with its connection, takes more turns to repeat than the lease has left.
  */
-export const RENEWAL_SLICES = 4
+export const RENEWAL_STEP: TimerOptions = { clock: systemClock, keepAlive: false, slices: 4 }
 
 /** Sets the timeout of a wait for I/O. Unlike a plain timer, it grants {@link stallGraceMs} once. */
 export function setReplyTimer(
@@ -71,17 +71,17 @@ export function setReplyTimer(
  * Awaits `work`, but rejects after `timeoutMs`. Without a timeout, a client library would wait forever for a
  * server that accepts connections and never replies.
  */
-export function withTimeout<T>(
-  timeoutMs: number,
-  work: Promise<T>,
-  keepAlive: boolean,
-  slices = 1,
-): Promise<T> {
+export function withTimeout<T>(timeoutMs: number, work: Promise<T>, keepAlive: boolean): Promise<T> {
+  return withTimer(timeoutMs, work, { clock: systemClock, keepAlive })
+}
+
+/** Like {@link withTimeout}, with all the options of its timer. */
+export function withTimer<T>(timeoutMs: number, work: Promise<T>, options: TimerOptions): Promise<T> {
   return new Promise((resolve, reject) => {
     const onTimeout = (): void => {
       reject(new Error(`no answer within ${String(timeoutMs)} ms`))
     }
-    const timer = setReplyTimer(onTimeout, timeoutMs, { clock: systemClock, keepAlive, slices })
+    const timer = setReplyTimer(onTimeout, timeoutMs, options)
     work
       .finally(() => {
         timer.cancel()

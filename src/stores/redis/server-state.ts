@@ -1,6 +1,5 @@
 import type { InfoFields } from '../../engine/facts.js'
 import type { Clock } from '../../util/clock.js'
-import { RENEWAL_SLICES } from '../../util/timeouts.js'
 import { AdapterError, type ClientAdapter, type RawReply } from './clients/adapter.js'
 import { isPermissionError } from './clients/errors.js'
 import { parseInfoFields } from './clients/replies.js'
@@ -102,7 +101,7 @@ export class ServerState {
   /** Returns the reply, or the server's refusal. */
   async #query(command: readonly string[], key: string): Promise<RawReply | AdapterError> {
     try {
-      return await withReplyTimeout(this.#timeoutMs, this.#adapter.query(command, key), RENEWAL_SLICES)
+      return await withReplyTimeout(this.#timeoutMs, this.#adapter.query(command, key), true)
     } catch (error) {
       if (error instanceof AdapterError && error.kind === 'refused') return error
       throw error

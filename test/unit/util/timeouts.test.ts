@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { withTimeout } from '../../../src/util/timeouts.js'
+import { RENEWAL_STEP, withTimeout, withTimer } from '../../../src/util/timeouts.js'
 import { currentSimulation } from '../../sim/core/simulation.js'
 import { simulateEachTest } from '../../sim/each-test.js'
 
@@ -27,13 +27,15 @@ test('withTimeout rejects soon after a stall if there is no reply', async () => 
   expect(performance.now()).toBe(2_100)
 })
 
-test('withTimeout in slices rejects at the same deadline', async () => {
-  await expect(withTimeout(1_000, never, true, 4)).rejects.toThrow('no answer within 1000 ms')
+test('a timeout in slices rejects at the same deadline', async () => {
+  await expect(withTimer(1_000, never, { ...RENEWAL_STEP, keepAlive: true })).rejects.toThrow(
+    'no answer within 1000 ms',
+  )
   expect(performance.now()).toBe(1_000)
 })
 
 test('a stall uses up only one slice of a timeout', async () => {
-  const result = withTimeout(1_000, never, true, 4)
+  const result = withTimer(1_000, never, { ...RENEWAL_STEP, keepAlive: true })
   currentSimulation().block(2_000)
   await expect(result).rejects.toThrow('no answer within 1000 ms')
   expect(performance.now()).toBe(2_750)

@@ -1,5 +1,4 @@
 /** The witness in a cluster: the other primaries, as `CLUSTER NODES` on this one reports them. */
-import { RENEWAL_SLICES } from '../../../util/timeouts.js'
 import { AdapterError, type ClientAdapter } from '../clients/adapter.js'
 import { withReplyTimeout } from '../errors.js'
 import { peersToBlockElection, SILENCE_MARGIN_MS } from './witness.js'
@@ -98,7 +97,7 @@ export class ClusterWitness implements Witness {
   async #readNodes(key: string): Promise<readonly ClusterNode[]> {
     try {
       const reply = this.#adapter.query(['CLUSTER', 'NODES'], key)
-      return parseClusterNodes(String(await withReplyTimeout(this.#timeoutMs, reply, RENEWAL_SLICES)))
+      return parseClusterNodes(String(await withReplyTimeout(this.#timeoutMs, reply, true)))
     } catch (error) {
       if (error instanceof AdapterError && error.kind === 'refused') return []
       throw error

@@ -1,5 +1,5 @@
 import type { InfoFields } from '../../../engine/facts.js'
-import { RENEWAL_SLICES, withTimeout } from '../../../util/timeouts.js'
+import { RENEWAL_STEP, withTimer } from '../../../util/timeouts.js'
 import type { SentinelEndpoint } from '../clients/adapter.js'
 import { RespConnection } from '../clients/shared/resp-connection.js'
 
@@ -58,7 +58,7 @@ export class SentinelLink {
       connection.command(['SENTINEL', subcommand, this.#endpoint.primaryName]),
     )
     try {
-      return parseSentinelView(await withTimeout(timeoutMs, Promise.all(replies), false, RENEWAL_SLICES))
+      return parseSentinelView(await withTimer(timeoutMs, Promise.all(replies), RENEWAL_STEP))
     } catch (error) {
       if (this.#connection === connection) this.close()
       throw error

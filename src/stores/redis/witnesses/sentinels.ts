@@ -1,7 +1,6 @@
 /** The witness for a client that finds its primary through Sentinels. */
 import type { InfoFields } from '../../../engine/facts.js'
-import { systemClock } from '../../../util/clock.js'
-import { RENEWAL_SLICES, waitAtMost } from '../../../util/timeouts.js'
+import { RENEWAL_STEP, waitAtMost } from '../../../util/timeouts.js'
 import type { SentinelEndpoint } from '../clients/adapter.js'
 import { ReplyError } from '../clients/shared/resp.js'
 import { SentinelLink, type SentinelView } from './sentinel-link.js'
@@ -182,11 +181,7 @@ export class SentinelWitness implements Witness {
       void Promise.all(links.map((link) => link.view(this.#timeoutMs).then(onView, onError))).then(resolve)
     })
     // The call that waits for this count needs the rest of its time.
-    await waitAtMost(this.#timeoutMs / 2, enough, {
-      clock: systemClock,
-      keepAlive: false,
-      slices: RENEWAL_SLICES,
-    })
+    await waitAtMost(this.#timeoutMs / 2, enough, RENEWAL_STEP)
     return answers
   }
 }
