@@ -1,6 +1,6 @@
 /** Tests the global options and their environment variables, including values mangled by env files. */
 import { spawn } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
@@ -40,6 +40,19 @@ function withEnv(env: NodeJS.ProcessEnv, ...args: readonly string[]) {
   const options = { env: { ...process.env, HOLDFAST_URL: server.url, ...env } }
   return new RunningProcess(spawn(process.execPath, [PROGRAM, ...args], options)).ended
 }
+
+test('the process list does not show the password of --url while a command runs', async () => {
+  await server.send('ACL', 'SETUSER', 'listed', 'on', `>${SECRET}`, '~*', '&*', '+@all')
+  const url = server.url.replace('//', `//listed:${SECRET}@`)
+  const args = [PROGRAM, 'run', '--url', url, 'listed', '--', 'sh', '-c', 'echo started; read line']
+  const running = new RunningProcess(spawn(process.execPath, args))
+  await running.waitForOutput('started')
+  const commandLine = readFileSync(`/proc/${String(running.pid)}/cmdline`, 'utf8')
+  running.type('\n')
+  expect(await running.ended).toMatchObject({ code: 0 })
+  expect(commandLine).toContain(' listed -- sh ')
+  expect(commandLine).not.toContain(SECRET)
+})
 
 describe('--url-file', () => {
   test('accepts a SQLite address with a relative path', () => {
