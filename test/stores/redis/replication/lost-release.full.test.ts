@@ -1,0 +1,106 @@
+/** A primary accepts releases after its replica has been promoted, as during SENTINEL FAILOVER. */
+import { expect, test } from 'vitest'
+import { createHoldfast } from '../../../../src/index.js'
+import { newDelivery } from '../../../../src/engine/engine.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
+import { RedisEngine } from '../../../../src/stores/redis/engine.js'
+import { systemClock } from '../../../../src/util/clock.js'
+import { CLIENTS } from '../../../contract/clients.js'
+import { eventually } from '../../../support/eventually.js'
+import { startProxy } from '../../../support/proxy.js'
+import { startReplicas } from '../../../support/replicas.js'
+import type { RedisServer } from '../../../support/server.js'
+
+/** No lock expires during a test. */
+const LONG_TIMEOUTS = { lockWatchdogTimeout: 600_000, commandTimeout: 20_000, identity: false } as const
+
+async function setUp(library: keyof typeof CLIENTS = 'ioredis 5') {
+  const servers = await startReplicas({ replicas: 1 })
+  const { primary } = servers
+  const [successor] = servers.replicas as [RedisServer]
+  const address = await startProxy({ port: primary.port })
+  const client = await CLIENTS[library].open({ kind: 'server', port: address.port })
+  const holdfast = createHoldfast(client.raw, LONG_TIMEOUTS)
+  return {
+    holdfast,
+    client,
+    successor,
+    promote: () => successor.send('REPLICAOF', 'NO', 'ONE'),
+    async reconnectTo(server: RedisServer) {
+      address.retarget(server.port)
+      await primary.send('CLIENT', 'KILL', 'TYPE', 'normal')
+    },
+    async [Symbol.asyncDispose]() {
+      await holdfast.close({ drain: 0 })
+      client.destroy()
+      address.close()
+      await servers[Symbol.asyncDispose]()
+    },
+  }
+}
+
+test.for(['ioredis 5', 'node-redis 6'] as const)(
+  'releases that only the old primary got are repeated on the new one, with %s',
+  async (library) => {
+    await using setup = await setUp(library)
+    const { holdfast, successor } = setup
+    const leases = [
+      await holdfast.lock('minimum').acquire({ minHold: 300_000 }),
+      await holdfast.lock('lock').acquire(),
+      await holdfast.fairLock('fair').acquire(),
+      await holdfast.readWriteLock('read').read.acquire(),
+      await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).acquire(),
+      await holdfast.permitSemaphore('permits', { permits: 1 }).acquire(),
+      await holdfast.semaphore('plain', { permits: 1 }).acquire(),
+    ]
+    await holdfast.lock('held').acquire()
+    await setup.promote()
+    for (const lease of leases) expect(await lease.release()).toBe('released')
+    await setup.reconnectTo(successor)
+    await eventually(
+      async () => (await successor.send('GET', 'plain')) === '1',
+      'the last release is repeated',
+    )
+    await eventually(
+      async () => (await successor.send('EXISTS', 'lock', 'fair', 'read', 'a', 'b')) === 0,
+      'the locks are free',
+    )
+    await eventually(async () => (await successor.send('GET', 'permits')) === '1', 'the permit is free')
+    await eventually(
+      async () => Number(await successor.send('PTTL', 'minimum')) <= 300_000,
+      'only the minimum hold remains',
+    )
+    expect(await successor.send('EXISTS', 'held', 'minimum')).toBe(2)
+  },
+)
+
+test('a repeated release adds no permit on a server that lacks its acquire', async () => {
+  await using setup = await setUp()
+  const { holdfast, successor } = setup
+  const leases = [
+    await holdfast.semaphore('plain', { permits: 1 }).acquire(),
+    await holdfast.lock('last').acquire(),
+  ]
+  await setup.promote()
+  for (const lease of leases) await lease.release()
+  for (const key of (await successor.send('KEYS', '*plain*')) as string[]) await successor.send('DEL', key)
+  await successor.send('SET', 'plain', 1)
+  await setup.reconnectTo(successor)
+  await eventually(async () => (await successor.send('EXISTS', 'last')) === 0, 'the releases are repeated')
+  expect(await holdfast.semaphore('plain').available()).toBe(1)
+})
+
+test('an owner whose release may be repeated does not get that lock again', async () => {
+  await using setup = await setUp()
+  const replication = { acks: undefined, timeoutMs: 10_000, renewals: true }
+  const options = { clock: systemClock, subscriber: undefined, replication }
+  const engine = new RedisEngine(createAdapter(setup.client.raw), options)
+  const owner = 'o:1'
+  const acquire = (name: string) =>
+    engine.execute({ op: 'lock.acquire', name, owner, count: 1, leaseMs: 600_000 }, newDelivery())
+  await acquire('vote')
+  await engine.execute({ op: 'lock.release', name: 'vote', owner, keepMs: 0, tombstoneMs: 0 }, newDelivery())
+  const replies = [await acquire('vote'), await acquire('other')]
+  await engine.close()
+  expect(replies).toMatchObject([{ outcome: 'dead' }, { outcome: 'granted' }])
+})
