@@ -45,12 +45,15 @@ export function shellEnvironment(file: string, commandEnv: NodeJS.ProcessEnv): S
     .filter(([name]) => isAlteredByShell(name))
     .map(([name, value = ''], index) => [`holdfast_${String(index)}`, `${name}=${value}`] as const)
   const names = renamedVariables.map(([name]) => name)
+  const envArgs = [
+    ...[...SHELL_ADDED_VARIABLES, ...names].map((name) => `-u ${name}`),
+    '--',
+    ...names.map((name) => (expandsInEnv ? `\\\${${name}}` : `"$${name}"`)),
+  ].join(' ')
   const launcherArgs = [
     ENV_PROGRAM,
-    ...[...SHELL_ADDED_VARIABLES, ...names].map((name) => `-u ${name}`),
-    ...(expandsInEnv
-      ? [`-S "-- ${names.map((name) => `\\\${${name}}`).join(' ')}"`]
-      : ['--', ...names.map((name) => `"$${name}"`)]),
+    // On macOS and FreeBSD, `-u` takes effect at once, so it must not come before the expansion by `-S`.
+    expandsInEnv ? `-S "${envArgs}"` : envArgs,
     // `env` would mistake a program path that contains `=` for a variable assignment. To avoid that, `env`
     // runs `nice -n 0`, which in turn runs the program at an unchanged priority.
     ...(file.includes('=') ? ['nice -n 0'] : []),

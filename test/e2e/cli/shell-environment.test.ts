@@ -23,3 +23,8 @@ test('variables whose names a shell drops reach the command without being argume
   expect(launcherArguments).toMatch(/^\/usr\/bin\/env .* job\n$/s)
   expect(launcherArguments).not.toContain('secret')
 })
+
+test('env reads the variables before it meets -u, which on macOS and FreeBSD takes effect at once', () => {
+  requireLinux()
+  expect(launch('/bin/echo', 'job')).toMatch(/^\/usr\/bin\/env -S /)
+})
