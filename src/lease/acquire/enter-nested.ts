@@ -151,7 +151,7 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
   try {
     const deadlineMs = call.attemptDeadline(commands.timeoutMs)
     const reentry = typeOf(target).acquire(target, hold.owner, { count, leaseMs: storedTtlOf(call, ttlMs) })
-    hold.hasLongerTtl ||= call.options.minHoldMs > ttlMs
+    hold.minHoldTtlMs = Math.max(hold.minHoldTtlMs, call.options.minHoldMs)
     const operation = call.options.mayEndWithProcess ? reentry : hold.withdrawBinding(reentry)
     const reply = await commands.send(operation, delivery, {
       deadlineMs,

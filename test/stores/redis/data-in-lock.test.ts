@@ -8,7 +8,7 @@ import { startRedis, type RedisServer } from '../../support/server.js'
 
 const KEY = 'user:42'
 const DAY_MS = 86_400_000
-const MIN_HOLD = { minHold: 20_000 }
+const MIN_HOLD = { minHold: 3_600_000 }
 const WARNING: unknown = expect.stringMatching(
   /key 'user:42' .* Stop every process .* Then give the lock a name/,
 )
@@ -22,6 +22,8 @@ const USES: Readonly<Record<string, Use>> = {
   spinLock: (holdfast, work) => holdfast.spinLock(KEY).using(work),
   multiLock: (holdfast, work) =>
     holdfast.multiLock([holdfast.lock('user:1'), holdfast.lock(KEY)]).using(work),
+  'multiLock with minHold': (holdfast, work) =>
+    holdfast.multiLock([holdfast.lock('user:1'), holdfast.lock(KEY)]).using(MIN_HOLD, work),
   'read lock': (holdfast, work) => holdfast.readWriteLock(KEY).read.using(work),
   'read lock with minHold': (holdfast, work) => holdfast.readWriteLock(KEY).read.using(MIN_HOLD, work),
   'write lock': (holdfast, work) => holdfast.readWriteLock(KEY).write.using(work),
