@@ -7,7 +7,8 @@ import { isPromise } from 'node:util/types'
  */
 export function promisesIn(result: unknown): readonly Promise<unknown>[] {
   try {
-    return Array.isArray(result) ? result.filter(isPromise) : []
+    // The array's own `filter` would visit every hole of one that is indexed by id, and a subclass may have replaced it.
+    return Array.isArray(result) ? Object.values(result).filter(isPromise) : []
   } catch {
     // A getter or a proxy may throw when it is read. That must not fail a call whose work is done.
     return []

@@ -73,3 +73,10 @@ test('a returned promise that waits for the same lock is rejected', async () => 
   const refusal = { status: 'rejected', reason: { code: 'HOLDFAST_SELF_HELD' } }
   expect(results).toMatchObject([refusal, refusal])
 })
+
+test("a returned array's own methods are not called", async () => {
+  const filter = vi.fn<() => void>()
+  const rows = Object.assign([1, 2], { filter })
+  expect(await (await open()).lock('a').using(() => rows)).toBe(rows)
+  expect(filter).not.toHaveBeenCalled()
+})
