@@ -11,10 +11,14 @@ export function hasRightsOf(grantee: string): string {
 /** SQL for the name of the grantee of {@link selectWebGrants}, as `REVOKE` takes it. */
 export const GRANTEE = "CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END"
 
-/** Returns a query over the grants `a` through which a web role `r` may use the rows of the table `c`. */
+/**
+ * Returns a query over the grants `a` through which a web role `r` may use the rows of the table `c`. It does without
+ * `pg_roles`, which a hardened server hides.
+ */
 export function selectWebGrants(columns: string, tableId: string): string {
-  return `SELECT ${columns} FROM pg_catalog.pg_class AS c, aclexplode(c.relacl) AS a, pg_catalog.pg_roles AS r
-      WHERE c.oid = ${tableId} AND r.rolname IN ('${WEB_ROLES.join("', '")}') AND r.rolname <> current_user
+  return `SELECT ${columns} FROM pg_catalog.pg_class AS c, aclexplode(c.relacl) AS a,
+        (SELECT rolname, to_regrole(rolname)::oid FROM unnest(ARRAY['${WEB_ROLES.join("', '")}']) AS rolname) AS r (rolname, oid)
+      WHERE c.oid = ${tableId} AND r.rolname <> current_user
         AND a.privilege_type IN ('SELECT', 'INSERT', 'UPDATE', 'DELETE') AND ${hasRightsOf('a.grantee')}
         AND has_schema_privilege(r.oid, c.relnamespace, 'USAGE')`
 }

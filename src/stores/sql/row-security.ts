@@ -5,7 +5,13 @@ import type { Query } from './dialects/dialect.js'
 /** SQL for the policies that apply to the current user on the table `c`. The role id 0 stands for PUBLIC. */
 const USER_POLICIES_SQL = `SELECT FROM pg_policy AS p WHERE p.polrelid = c.oid AND EXISTS (
   SELECT FROM unnest(p.polroles) AS r (id) WHERE CASE r.id WHEN 0 THEN true ELSE pg_has_role(r.id, 'USAGE') END)`
-const POLICY_IS_UNCONDITIONAL = `concat(pg_get_expr(p.polqual, c.oid), pg_get_expr(p.polwithcheck, c.oid)) IN ('true', 'truetrue')`
+/** `WITH CHECK` applies only to writes. */
+const POLICY_IS_UNCONDITIONAL = `(${admitsAll('p.polqual')} AND (command = 'r' OR ${admitsAll('p.polwithcheck')}))`
+
+/** Returns SQL that tests whether a policy's clause is absent, is `true`, or only asks for the current user's name. */
+function admitsAll(clause: string): string {
+  return `coalesce(pg_get_expr(${clause}, c.oid), 'true') IN ('true', format('(CURRENT_USER = %L::name)', current_user))`
+}
 
 /**
  * Returns SQL that tests whether row-level security can hide rows of the table `c` from the current user's `commands`
@@ -16,7 +22,7 @@ export function canHideRowsSql(commands: readonly ('r' | 'a' | 'w' | 'd')[]): st
   return `row_security_active(c.oid) AND EXISTS (SELECT FROM unnest(ARRAY['${commands.join("', '")}']) AS command WHERE
     EXISTS (${USER_POLICIES_SQL} AND p.polcmd::text IN ('*', command) AND NOT p.polpermissive AND NOT ${POLICY_IS_UNCONDITIONAL})
     OR NOT EXISTS (${USER_POLICIES_SQL} AND p.polcmd::text IN ('*', command) AND p.polpermissive
-      AND ${POLICY_IS_UNCONDITIONAL} AND (p.polqual IS NOT NULL OR command = 'a')))`
+      AND ${POLICY_IS_UNCONDITIONAL} AND (p.polqual IS NOT NULL OR command = 'a' AND p.polwithcheck IS NOT NULL)))`
 }
 
 /** Builds a query that throws an `EngineError` unless the table's policies let the current user read every row. */

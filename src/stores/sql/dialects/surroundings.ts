@@ -12,7 +12,7 @@ import type { Query } from './dialect.js'
 export function findApiAccess(table: string): Query<ApiAccess | undefined> {
   return {
     text: `${selectWebGrants(`r.rolname::text, ${GRANTEE}`, 'to_regclass($1::text)')}
-          AND (NOT c.relrowsecurity OR r.rolbypassrls OR EXISTS (
+          AND (NOT c.relrowsecurity OR (SELECT rolbypassrls FROM pg_catalog.pg_roles WHERE oid = r.oid) OR EXISTS (
             SELECT FROM pg_catalog.pg_policy AS p, unnest(p.polroles) AS admitted (id)
             WHERE p.polrelid = c.oid AND p.polpermissive AND ${hasRightsOf('admitted.id')}))
         ORDER BY 1, 2`,
@@ -28,16 +28,18 @@ export function findApiAccess(table: string): Query<ApiAccess | undefined> {
 /**
  * Finds the PostgreSQL publications that include every new table of a schema: `FOR ALL TABLES` and `FOR TABLES IN
  * SCHEMA`. The latter are read from `pg_depend`, because their own catalog does not exist before PostgreSQL 15.
+ * A server that cannot replicate logically has none that count, although a restored dump may have created some.
  */
 export function findPublications(schema: string): Query<readonly string[]> {
   return {
     text: `SELECT p.pubname::text FROM pg_catalog.pg_publication AS p
-        WHERE p.puballtables OR EXISTS (
+        WHERE coalesce(current_setting('effective_wal_level', true), current_setting('wal_level')) = 'logical'
+        AND (p.puballtables OR EXISTS (
           SELECT FROM pg_catalog.pg_depend AS on_publication
             JOIN pg_catalog.pg_depend AS on_schema USING (classid, objid)
             JOIN pg_catalog.pg_namespace AS n ON (n.tableoid, n.oid) = (on_schema.refclassid, on_schema.refobjid)
           WHERE (p.tableoid, p.oid) = (on_publication.refclassid, on_publication.refobjid)
-            AND n.nspname = $1::text::name)
+            AND n.nspname = $1::text::name))
         ORDER BY 1`,
     values: [schema],
     parse: ({ rows }) => rows.flat().map(String),

@@ -8,7 +8,7 @@ import { collectWarnings } from '../warnings.js'
 
 let fixture: DatabaseFixture
 beforeAll(async () => {
-  fixture = await openFixture(POSTGRES)
+  fixture = await openFixture(POSTGRES, { fast: true, settings: { wal_level: 'logical' } })
   for (const statement of POSTGRES.createUnprivilegedUser) await fixture.query(statement)
   await fixture.query('CREATE ROLE anon; CREATE ROLE authenticated; CREATE ROLE web ROLE anon')
 })
@@ -126,6 +126,17 @@ describe('a lock table that the roles of a web API can reach', () => {
     expect(await isOpen('guarded.fence')).toBe(1)
   })
 
+  test('is prevented even if the user may not list the roles', async () => {
+    await fixture.query(`CREATE SCHEMA discreet AUTHORIZATION plain; GRANT USAGE ON SCHEMA discreet TO anon;
+      ALTER DEFAULT PRIVILEGES FOR ROLE plain IN SCHEMA discreet GRANT ALL ON TABLES TO anon;
+      REVOKE SELECT ON pg_roles FROM PUBLIC`)
+    onTestFinished(async () => {
+      await fixture.query('GRANT SELECT ON pg_roles TO PUBLIC')
+    })
+    expect(await useLock('discreet.locks', fixture.unprivilegedUrl())).toBe('done')
+    expect(await exposure('discreet.locks')).toBe('')
+  })
+
   test('is not reported while row-level security or the schema keeps those roles out', async () => {
     await createSchema('secured', 'anon')
     await useLock('secured.locks')
@@ -158,4 +169,12 @@ test.each([
   await fixture.query(statements)
   expect(await useLock(table)).toBe('done')
   expect(await diagnose()).toBe('')
+})
+
+test('a publication is no obstacle on a server without logical replication, as after restoring a dump', async () => {
+  await using restored = await openFixture(POSTGRES)
+  await restored.query('CREATE PUBLICATION reporting FOR ALL TABLES')
+  const holdfast = restored.holdfast({ table: 'fresh', commandTimeout: 30_000 })
+  expect(findingText(await holdfast.doctor(), 'table-published')).toBe('')
+  expect(await holdfast.lock('job').using(() => 'done')).toBe('done')
 })
