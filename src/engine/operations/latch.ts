@@ -81,7 +81,12 @@ export type LatchInspectReply =
       readonly ttlMs: number
       readonly round: string | undefined
     }
-  | { readonly outcome: 'missing'; readonly round: string | undefined }
+  | {
+      readonly outcome: 'missing'
+      readonly round: string | undefined
+      /** Set if a finish may have left no round, because ZooKeeper drops it with the finisher's session. */
+      readonly mayHaveLostRound?: true
+    }
   | WrongTypeReply
 
 /** The reply to each {@link LatchOperation}. */

@@ -8,9 +8,11 @@ const LONGEST_STEP_MS = 200
 const SHORTEST_STEP_MS = 20
 /**
  * The longest time between two reads that can prove an expiry. In a longer gap, the signs of a finish can get lost: Redisson
- * records no round, its message does not survive a reconnection, and ZooKeeper drops the round with the finisher's session.
+ * records no round, and its message does not survive a reconnection.
  */
 const MAX_GAP_MS = 1_000
+/** If the store may have lost the round, only a count that was read this close to the expiry rules out a finish. */
+const LAST_MOMENT_MS = 100
 
 /** A read of a latch, timed on the local clock. */
 export interface LatchRead {
@@ -44,6 +46,7 @@ export class LatchExpiry {
           { readAtMs: startedAtMs, expiresAtMs: startedAtMs + reply.ttlMs - 1, round: reply.round }
         : undefined
     if (closed === undefined || reply.outcome !== 'missing') return false
+    if (reply.mayHaveLostRound === true && closed.expiresAtMs - closed.readAtMs > LAST_MOMENT_MS) return false
     const hasNewRound = reply.round !== undefined && reply.round !== closed.round
     const hasFinished = hasNewRound || this.#announcedOpenAtMs >= closed.readAtMs
     return !hasFinished && endedAtMs >= closed.expiresAtMs && endedAtMs - closed.readAtMs <= MAX_GAP_MS

@@ -213,7 +213,11 @@ export function applyToLatch<O extends LatchOperation>(
     operation: O,
     nowMs: number,
   ) => Transition<ReplyOf<O>>
-  const step = (state: KeyState, nowMs: number): Transition<ReplyOf<O>> =>
-    applyOperation(state, { ...operation, requestMs: RECORD_TTL_MS }, nowMs)
+  const step: CounterUpdate<ReplyOf<O>>['step'] = (state, nowMs, { json }) => {
+    const transition = applyOperation(state, { ...operation, requestMs: RECORD_TTL_MS }, nowMs)
+    // An opened latch's node is ephemeral, so a missing node does not say how the latch has ended.
+    if (operation.op !== 'latch.inspect' || json !== undefined) return transition
+    return { ...transition, reply: { ...transition.reply, mayHaveLostRound: true } }
+  }
   return counters.apply({ name: operation.name, kind: 'latch', step }, delivery)
 }

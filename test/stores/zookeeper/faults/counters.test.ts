@@ -1,6 +1,7 @@
 /** The watches of latches and semaphores, and their requests that are delayed, abandoned or cut off. */
 import { expect, test } from 'vitest'
 import { abandon, newDelivery, type WakeNotification } from '../../../../src/engine/engine.js'
+import { ManualClock } from '../../../../src/index.js'
 import { engineOf } from '../../../contract/latency-environment.js'
 import { startForSuite } from '../../../contract/servers.js'
 import { openFixture } from './fixture.js'
@@ -128,4 +129,22 @@ test.each([
   create.release()
   expect((await call) !== null).toBe(isGranted)
   expect([await operator.total(), await operator.acquired()]).toEqual([total ?? 5, isGranted ? 2 : 1])
+})
+
+test('a waiter that is late for a finish just before the expiry succeeds, although the finisher has exited', async () => {
+  const clock = new ManualClock(Date.now())
+  const { holdfast, cable } = await fixture().proxied({ clock, identity: false })
+  const finisher = await fixture().holdfast({ clock, identity: false })
+  const latch = holdfast.countDownLatch('finished late')
+  await latch.trySetCount(1, { ttl: 500 })
+  const wait = latch.wait()
+  // Each round trip lets one of the waiter's first reads end.
+  for (let i = 0; i < 4; i++) await latch.getCount()
+  const read = cable.holdRequest(/finished/)
+  await finisher.countDownLatch(latch.name).countDown()
+  await finisher.close()
+  await read.reached
+  await clock.advance(600)
+  read.release()
+  await expect(wait).resolves.toBeUndefined()
 })
