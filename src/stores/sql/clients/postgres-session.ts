@@ -154,7 +154,9 @@ export class PostgresSession {
    */
   readonly send = async (text: string, values: readonly SqlValue[]): Promise<StatementResult> => {
     this.#takeWarning()
-    const result = await this.#send(text.startsWith('SELECT') ? ON_PRIMARY + text : text, values)
+    // Behind Pgpool-II, a session looks direct if a standby has answered. Others get no comment, which would name their traces.
+    const mayReachStandby = (!this.#isDirect || this.#seemsReadOnly) && text.startsWith('SELECT')
+    const result = await this.#send(mayReachStandby ? ON_PRIMARY + text : text, values)
     const warning = this.#takeWarning()
     // Ignore warnings from ROLLBACK. After a failed COMMIT, it only warns that no transaction is open.
     if (warning === undefined || text === 'ROLLBACK') return result
