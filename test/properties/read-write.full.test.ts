@@ -22,11 +22,17 @@ describe('the Lua scripts of the read/write lock', () => {
   harnessTest(
     "match the model when a writer's minimum hold ends after the lock was deleted",
     async ({ harness }) => {
-      const write = { name: NAMES[0], owner: 'client:1' }
+      const write = { name: NAMES[0], owner: '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:1' }
       const hold = { count: 1, leaseMs: TIME_UNIT_MS }
       const history = [
         { op: 'write.acquire', ...write, ...hold },
-        { op: 'read.acquire', name: write.name, owner: 'client:2', writer: write.owner, ...hold },
+        {
+          op: 'read.acquire',
+          name: write.name,
+          owner: '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:2',
+          writer: write.owner,
+          ...hold,
+        },
         { op: 'write.release', ...write, keepMs: TIME_UNIT_MS, tombstoneMs: 0 },
         { op: 'other.delete', name: write.name },
         { op: 'write.release', ...write, keepMs: 0, tombstoneMs: 0 },

@@ -79,12 +79,13 @@ export function connectionFaults(profile: DatabaseProfile): void {
       process.on('uncaughtException', onError)
       const { cable, url } = await fixture.cable()
       const holdfast = fixture.holdfast({}, url)
-      // A renewed lease would reconnect at once, and the release would not meet an empty pool.
-      const lease = await holdfast.lock('S5').acquire({ leaseTime: 600_000 })
+      // The check of a lease would reconnect at once, and the release would not meet an empty pool.
+      const semaphore = holdfast.semaphore('S5', { permits: 1 })
+      const grant = await semaphore.acquire()
       await profile.terminateOthers(await fixture.connection())
       await eventually(() => cable.openConnections === 0, 'the connections are closed')
-      await lease.release()
-      expect(await holdfast.lock('S5').tryAcquire()).not.toBeNull()
+      expect(await grant.release()).toBe('released')
+      expect(await semaphore.tryAcquire()).not.toBeNull()
       process.off('uncaughtException', onError)
       expect(errors).toEqual([])
     })

@@ -179,11 +179,10 @@ describe.each(LIBRARIES)('with %s', (library) => {
     await using fixture = await openFixture()
     const { proxy, latch, holdfast, count } = await setUp(fixture, library, { commandTimeout: 300 })
     const answer = proxy.holdReplies(answers('count-down'))
-    await expect(latch.countDown()).rejects.toMatchObject({
-      code: 'HOLDFAST_UNAVAILABLE',
-      outcome: 'unknown',
-    })
+    const countedDown = markHandled(latch.countDown())
+    await answer.caught()
     expect(await count()).toBe(2)
+    await expect(countedDown).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
     answer.release()
     await untilCompensated(holdfast)
     expect(await count()).toBe(3)
