@@ -103,16 +103,16 @@ test.for([
 })
 
 test.for([
-  ['work that is cut off', '/hang', 1],
-  ['an unreleased lease', '/forget', 0],
-] as const)('at the deadline, logs %s, and exits with 1', async ([, path, locksLeft]) => {
+  ['work that is cut off', '/hang'],
+  ['an unreleased lease', '/forget'],
+] as const)('at the deadline, logs %s, leaves its lock, and exits with 1', async ([, path]) => {
   const service = await startService([/(DEADLINE_MS|DRAIN_MS) = .*/g, '$1 = 200'])
   await service.request(path)
   await expect.poll(() => service.redis.send('EXISTS', 'lock:order'), { timeout: 10_000 }).toBe(1)
   const { code, stderr } = await service.terminate()
   expect(stderr).toMatch(/shutdown deadline.*lock:order/s)
   expect(code).toBe(1)
-  expect(await service.redis.send('EXISTS', 'lock:order')).toBe(locksLeft)
+  expect(await service.redis.send('EXISTS', 'lock:order')).toBe(1)
 })
 
 test("serves a busy keep-alive client's next request, and then ends its connection", async () => {

@@ -28,6 +28,8 @@ test.each(LIBRARIES)(
     await pooler.restart()
     const settings = () =>
       POSTGRES_CLIENTS.pg(pooler.url, 'SELECT pg_backend_pid(), name, setting FROM pg_settings')
+    // Creating the table loads PL/pgSQL, which registers its own settings.
+    await POSTGRES_CLIENTS.pg(pooler.url, 'DO $$ BEGIN END $$')
     const before = await settings()
     const holdfast = holdfastOver(await driverAt(pooler.url, library), 'shared')
     await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).using(async () => {
