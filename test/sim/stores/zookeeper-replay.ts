@@ -26,6 +26,8 @@ function withUpperHalfOf(value: bigint): RegExp {
   return new RegExp(`${toHex(value).slice(0, 8)}.{8}`, 'g')
 }
 
+const STAT_BYTES = 68
+
 const isEvent = (message: Buffer): boolean => message.readInt32BE() === EVENT_XID
 const namesIn = (reply: Buffer): string[] =>
   reply.length > OFFSET.body ? new JuteReader(reply.subarray(OFFSET.body)).strings() : []
@@ -33,6 +35,9 @@ const namesIn = (reply: Buffer): string[] =>
 /** Returns a message in hexadecimal, without what ZooKeeper leaves open: the order of names, and an event's zxid. */
 function normalize(message: Buffer, op: number): string {
   if (isEvent(message)) return `event ${message.toString('hex', OFFSET.error)}`
+  // Holdfast also reads the ACL of `/`, whose stat depends on everything that the real server has done before.
+  if (op === OP.getAcl && message.length > OFFSET.body)
+    return message.toString('hex', 0, message.length - STAT_BYTES)
   const copy = Buffer.from(message)
   if (op === OP.getChildren || op === OP.getEphemerals)
     new JuteWriter().strings(namesIn(message).sort()).frame().copy(copy, OFFSET.body, 4)

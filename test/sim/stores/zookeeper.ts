@@ -130,9 +130,12 @@ export class SimulatedZooKeeper implements Listener {
         return ERROR.none
       case OP.sync:
         return (writer) => writer.string(reader.string())
-      case OP.getAcl:
-        if (!this.tree.nodes.has(reader.string())) return ERROR.noNode
-        return (writer) => writer.int(1).int(ALL_PERMISSIONS).string('world').string('anyone')
+      case OP.getAcl: {
+        const node = this.tree.nodes.get(reader.string().replace(/^\/$/, ''))
+        if (node === undefined) return ERROR.noNode
+        return (writer) =>
+          writeStat(writer.int(1).int(ALL_PERMISSIONS).string('world').string('anyone'), node)
+      }
       case OP.getEphemerals:
         return (writer) => writer.strings(this.tree.ephemeralsOf(session.id))
       case OP.getData:

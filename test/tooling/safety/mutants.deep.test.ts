@@ -12,7 +12,9 @@ const EDITED_MUTANTS = MUTANTS.flatMap(({ edit, ...mutant }) =>
 )
 
 test('each check of the safety run has one mutant, or is listed as having none', () => {
-  const checks = [...WITHOUT_MUTANT, ...EDITED_MUTANTS.flatMap(({ detectedBy }) => detectedBy)]
+  // The mutants of the witnesses test the library's rule for replicas, and share their checks.
+  const mutants = EDITED_MUTANTS.filter(({ edit }) => !edit.file.includes('/witnesses/'))
+  const checks = [...WITHOUT_MUTANT, ...mutants.flatMap(({ detectedBy }) => detectedBy)]
   expect(checks.sort()).toEqual(Object.keys(CHECKS).sort())
 })
 
