@@ -48,7 +48,10 @@ export class SentinelLink {
 
   /** Returns a link to another Sentinel, with the same login and TLS settings. */
   withAddress(host: string, port: number): SentinelLink {
-    return new SentinelLink({ ...this.#endpoint, host, port })
+    return new SentinelLink({
+      ...this.#endpoint,
+      ...(this.#endpoint.locate?.({ host, port }) ?? { host, port }),
+    })
   }
 
   /** Rejects with `ReplyError` if the Sentinel refuses, and with another error if it does not answer. */

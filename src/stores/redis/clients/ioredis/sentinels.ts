@@ -1,12 +1,17 @@
+import type { Host } from '../../../address/syntax.js'
+import { hostAndPort } from '../replies.js'
 import type { SentinelEndpoint } from '../adapter.js'
 import type { IoredisClient } from './client.js'
+import { applyNatMap } from './topology.js'
 
 /** Returns the Sentinels that a client was configured with, or undefined if it has none. */
-export function ioredisSentinels({ options }: IoredisClient): readonly SentinelEndpoint[] | undefined {
+export function ioredisSentinels(client: IoredisClient): readonly SentinelEndpoint[] | undefined {
+  const { options } = client
+  const locate = ({ host, port }: Host): Host => hostAndPort(applyNatMap(client, `${host}:${String(port)}`))
   const { name: primaryName = '', sentinelUsername: username, sentinelPassword: password } = options
   return options.sentinels?.map(({ host = '127.0.0.1', port = 26_379, family = options.family }) => ({
     ...{ host, port, family, tls: options.sentinelTLS ?? undefined },
-    ...{ primaryName, username, password },
+    ...{ primaryName, username, password, locate },
   }))
 }
 

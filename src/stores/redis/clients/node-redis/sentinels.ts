@@ -22,11 +22,13 @@ export function nodeRedisSentinels(client: NodeRedisSentinel): readonly Sentinel
   // A host or port among the TLS options would replace those of each Sentinel.
   const tlsEntries = Object.entries(socket ?? {}).filter(([name]) => name !== 'host' && name !== 'port')
   const tls = socket?.tls === true ? Object.fromEntries(tlsEntries) : undefined
-  return options.sentinelRootNodes.map((node) => {
+  const locate = (node: Host): Host => {
     const address = `${node.host}:${String(node.port)}`
     const { host, port } = (typeof map === 'function' ? map(address) : map?.[address]) ?? node
-    return { host, port, family: socket?.family, tls, primaryName, username, password }
-  })
+    return { host, port }
+  }
+  const settings = { family: socket?.family, tls, primaryName, username, password, locate }
+  return options.sentinelRootNodes.map((node) => ({ ...locate(node), ...settings }))
 }
 
 /** The options are private. But `duplicate` passes them to the constructor of `this`, and `Object` returns its argument. */
