@@ -55,9 +55,9 @@ export const KNOWN_LIMITS: readonly KnownLimit[] = [
     reproduce: () => failover({ acks: 0 }),
     remedies: [
       {
-        what: '`replication` as by default',
+        what: '`replication` as by default, while the replica is still connected',
         then: 'refused',
-        trial: () => failover({}),
+        trial: failoverOfSilentReplica,
       },
     ],
   },
@@ -174,6 +174,18 @@ async function failover(replication: ReplicationOptions): Promise<Verdict> {
   const first = await servers.loseWritesInFailover(() => granted(one.lock(NAME).tryAcquire(LEASE)))
   const other = clients.join(servers.primary.port)
   return verdictOf(first, await other.lock(NAME).tryAcquire(LEASE))
+}
+
+/** The replica stays connected. Behind one address, Holdfast soon stops waiting for one that the primary no longer lists. */
+async function failoverOfSilentReplica(): Promise<Verdict> {
+  await using servers = await startReplicas({ replicas: 1 })
+  await using clients = new Clients()
+  const one = clients.join(servers.primary.port, { replication: { timeout: SHORT_ACK_TIMEOUT_MS } })
+  await one.lock('before').using(() => undefined)
+  for (const replica of servers.replicas) replica.pause()
+  const first = await granted(one.lock(NAME).tryAcquire(LEASE))
+  await servers.loseWritesInFailover(() => Promise.resolve())
+  return verdictOf(first, await clients.join(servers.primary.port).lock(NAME).tryAcquire(LEASE))
 }
 
 async function wrongReplica(replication: ReplicationOptions): Promise<Verdict> {

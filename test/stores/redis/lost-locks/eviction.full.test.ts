@@ -74,6 +74,8 @@ test(
     const write = await cacheOn(server, 100)
     for (let round = 0; round < 60; round++) await write(1_000)
     expect(await server.send('INFO', 'stats')).toMatch(/evicted_keys:\d{5}/)
+    // Redis measures a key's age in whole seconds, so until then a lock looks as old as the cache's entries.
+    await sleep(2_000)
     await using one = await openInstance(IOREDIS_6, server.port)
     for (let round = 0; round < 25; round++) {
       const [lease] = await Promise.all([one.holdfast.lock(String(round)).tryAcquire(), write(5), sleep(100)])
