@@ -77,7 +77,8 @@ export function formatTableName({ schema, name }: TableName): string {
   return parts.map((part) => (/^\w+$/.test(part) ? part : `"${part.replaceAll('"', '""')}"`)).join('.')
 }
 
-function parseTableName(table: unknown = 'holdfast_locks'): TableName {
+function parseTableName(table: unknown): TableName {
+  if (table === undefined) return { name: 'holdfast_locks' }
   assertString(table, 'table')
   const [, schema, name] = TABLE_NAME_PATTERN.exec(table) ?? []
   if (name === undefined)

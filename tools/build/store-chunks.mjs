@@ -2,12 +2,11 @@
 //
 // A store's chunk exports a function that receives the exports of the main chunk. If it required the main chunk
 // instead, it would get a second copy after `jest.resetModules()`, or that of another version after a deployment.
-// In the same way, the SQLite chunk receives the SQL chunk, and all receive the memory chunk, which has the model.
+// In the same way, the SQLite chunk receives the SQL chunk, and other stores the memory chunk, which has the model.
 // A chunk's file name contains a hash of its content, so a process never runs store code of another version.
 import { join } from 'node:path'
 
 const src = join(import.meta.dirname, '../../src')
-const ON_DEMAND_MODULE = join(src, 'stores/on-demand.ts')
 const REQUIRE_MAIN_CHUNK = 'require("./holdfast.cjs")'
 const REQUIRE_STORE_CHUNK = /require\("\.\/(memory|sql)-[^"]+"\)/g
 
@@ -17,17 +16,28 @@ const STORES = [
   { name: 'sqlite', entry: 'stores/sql/sqlite/index.ts', loader: 'loadSqliteStore' },
   { name: 'zookeeper', entry: 'stores/zookeeper/backend.ts', loader: 'loadZooKeeperStore' },
 ]
+const CLIENTS = {
+  name: 'clients',
+  entry: 'stores/redis/clients/other-clients.ts',
+  loader: 'loadOtherClients',
+}
+/** The chunks that each replaced module loads. */
+const CHUNKS_BY_MODULE = new Map([
+  [join(src, 'stores/on-demand.ts'), STORES],
+  [join(src, 'stores/redis/clients/on-demand.ts'), [CLIENTS]],
+])
 
 /** @param {import('rolldown').RenderedChunk} chunk */
-const isStoreChunk = (chunk) => STORES.some(({ name }) => name === chunk.name)
+const isStoreChunk = (chunk) => [...STORES, CLIENTS].some(({ name }) => name === chunk.name)
 
 /** @type {import('rolldown').Plugin} */
 export const storeChunksPlugin = {
   name: 'store-chunks',
 
   load(id) {
-    if (id !== ON_DEMAND_MODULE) return null
-    const loaders = STORES.map(({ name, entry, loader }) => {
+    const chunks = CHUNKS_BY_MODULE.get(id)
+    if (chunks === undefined) return null
+    const loaders = chunks.map(({ name, entry, loader }) => {
       // The SQL chunk exports more than its entry point does: the modules that it shares with the SQLite chunk.
       const reference = this.emitFile({
         type: 'chunk',
@@ -37,7 +47,9 @@ export const storeChunksPlugin = {
       })
       return `export const ${loader} = loadOnce(() => import.meta.ROLLDOWN_FILE_URL_${reference})`
     })
-    return [`import { loadOnce } from './load-once.js'`, ...loaders].join('\n')
+    return [`import { loadOnce } from ${JSON.stringify(join(src, 'stores/load-once.ts'))}`, ...loaders].join(
+      '\n',
+    )
   },
 
   // Without this import, the modules of the model would be spread over a chunk for each set of stores that shares them.
