@@ -36,6 +36,24 @@ describe.each(['seal', 'check'] as const)('SqlGuard.%s()', (method) => {
     )
   })
 
+  test("keeps the order of the members' names whichever has the higher token, so rows cannot deadlock", async () => {
+    for (const ahead of ['a', 'b']) {
+      for (let i = 0; i < 3; i++) await holdfast.fencedLock(ahead).using(() => undefined)
+      await fenced('b', 'a').using((lease) => guard[method](query, lease))
+      await clock.advance(1)
+    }
+    const [a1 = 0, b1 = 0, a2 = 0, b2 = 0] = sent.map(([, token]) => Number(token))
+    expect([a1 > b1, a2 < b2]).toEqual([true, true])
+    expect(sent.map(([name]) => name)).toEqual(['a', 'b', 'a', 'b'])
+  })
+
+  test('sends nothing for a multi-lock whose maxHold has passed while the event loop was blocked', async () => {
+    const lease = await fenced('a', 'b').acquire({ maxHold: 1_000 })
+    clock.block(1_000)
+    await expect(guard[method](query, lease)).rejects.toMatchObject({ ...LOST, reason: 'max-hold' })
+    expect(sent).toEqual([])
+  })
+
   test('sends nothing for a lease that is lost or released', async () => {
     const expired = await holdfast.fencedLock('a').acquire({ leaseTime: 1_000 })
     const overdue = await fenced('b', 'c').acquire({ maxHold: 1_000 })
