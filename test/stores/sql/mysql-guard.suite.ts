@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createConnection, type Connection, type RowDataPacket } from 'mysql2/promise'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { SqlGuard, type SqlQuery } from '../../../src/index.js'
+import { createHoldfast, SqlGuard, type SqlQuery } from '../../../src/index.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { eventually } from '../../support/eventually.js'
 
@@ -93,6 +93,18 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
     await expect(sealAndRead(a, 1)).rejects.toMatchObject(staleTokenError(1, 2))
     await checkAndWrite(b, 2, 150)
     expect(await balance(a)).toBe(150)
+  })
+
+  test("SqlGuard refuses a multi-lock's lease once its last member has a newer holder", async () => {
+    await using holdfast = createHoldfast('memory:')
+    const account = holdfast.fencedLock(resource)
+    await using lease = await holdfast.multiLock([holdfast.fencedLock('account:1'), account]).acquire()
+    await guard.seal(queryOn(a), lease)
+    await account.forceRelease()
+    await using next = await account.acquire()
+    await guard.seal(queryOn(b), next)
+    await a.beginTransaction()
+    await expect(guard.check(queryOn(a), lease)).rejects.toMatchObject({ resource, floor: next.token })
   })
 
   test('SqlGuard rejects check() outside a transaction', async () => {
