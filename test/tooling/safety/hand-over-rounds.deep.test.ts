@@ -1,0 +1,31 @@
+/** Tests which rounds of the hand-over workload reach the wake-up check. */
+import { expect, test } from 'vitest'
+import { Random } from '../../../safety/random.js'
+import { HAND_OVER_PREFIX, handOverRound } from '../../../safety/workloads/hand-overs.js'
+import { connect } from '../../../src/index.js'
+import { eventually } from '../../support/eventually.js'
+import { startRedis } from '../../support/server.js'
+
+/** Always picks the plain lock. */
+class FirstChoice extends Random {
+  override next() {
+    return 0
+  }
+}
+
+test('a round is judged unless its preparation was slow, and leaves the lock free', async () => {
+  await using server = await startRedis()
+  await using holder = await connect(server.url)
+  await using waiter = await connect(server.url)
+  const pair = { holder, waiter, workerName: '1.1', round: 1, polls: false }
+  const lock = holder.lock(`${HAND_OVER_PREFIX}1.1#1: lock`)
+  const round = () => handOverRound(pair, new FirstChoice(0))
+
+  await eventually(async () => typeof (await round())?.grantedAt === 'number', 'a round is recorded')
+
+  // The holder's instance pauses after the restart, but the waiter's has paused already.
+  await server.restart()
+  await waiter.lock('warm-up').using(() => undefined)
+  expect(await round()).toBeUndefined()
+  expect(await lock.isLocked()).toBe(false)
+})
