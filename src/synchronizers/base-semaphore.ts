@@ -38,6 +38,8 @@ export abstract class BaseSemaphore<Grant extends RunnableLease, Options extends
   ): Promise<Grant | TooFewPermits>
   /** Describes the shortage of permits for a timeout message. The text follows the semaphore's name. */
   protected abstract describeShortage(permits: number, shortage: TooFewPermits): string
+  /** Returns the remedy for a timeout, if the caller may have waited for its own permits. */
+  protected adviseOnOwnPermits?(): string | undefined
 
   async acquire(...args: readonly unknown[]): Promise<Grant> {
     checkArguments('acquire', args.at(-1))
@@ -72,7 +74,10 @@ export abstract class BaseSemaphore<Grant extends RunnableLease, Options extends
     const problem = result.isReserved
       ? 'still has its free permits reserved for an earlier caller'
       : this.describeShortage(request.permits, result)
-    throw new WaitTimeoutError(this.name, waitTimeMs, { problem: `Semaphore '${this.name}' ${problem}` })
+    throw new WaitTimeoutError(this.name, waitTimeMs, {
+      problem: `Semaphore '${this.name}' ${problem}`,
+      advice: this.adviseOnOwnPermits?.(),
+    })
   }
 }
 
