@@ -4,6 +4,7 @@ import type { Pool } from 'mysql2'
 import type pg from 'pg'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
 import {
+  createHoldfast,
   SqlGuard,
   type Holdfast,
   type HoldfastOptions,
@@ -18,6 +19,7 @@ import type { DatabaseFixture, DatabaseProfile } from '../../faults/databases/fi
 import { startTcpProxy } from '../../support/databases/tcp-proxy.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shapes.js'
+import { eventuallySlow } from '../../support/eventually.js'
 import { readPage } from '../../support/manual.js'
 import { collectWarnings } from './warnings.js'
 
@@ -45,6 +47,12 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
       const { pool: settings, end } = open(url)
       fixture.defer(end)
       return fixture.holdfastOn(settings, { identity: undefined, ...options })
+    }
+    /** Asks the database, because a look at a lease changes what `using()` reports. */
+    const waitUntilExpired = async (...names: readonly string[]): Promise<void> => {
+      const observer = holdfastOf()
+      for (const name of names)
+        await eventuallySlow(async () => !(await observer.lock(name).isLocked()), `'${name}' expires`)
     }
     openFixtureForEachTest(profile, async (opened) => {
       fixture = opened
@@ -228,6 +236,20 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
           await sleep(3_600)
         })
       await expect(work).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
+    })
+
+    test('excuses no later expiry of a multi-lock that has a member on the memory store', async () => {
+      await using memory = createHoldfast('memory:')
+      const holdfast = holdfastOf()
+      const work = holdfast
+        .multiLock([holdfast.lock('mixed'), memory.lock('unprotected')])
+        .using({ leaseTime: 3_000 }, async (lease) => {
+          await user.run('BEGIN')
+          await lease.confirm(inTransaction)
+          await user.run('COMMIT')
+          await waitUntilExpired('mixed')
+        })
+      await expect(work).rejects.toMatchObject({ reason: 'expired' })
     })
 
     test('sees no change to the row of a fixed lease, whose checks only read it', async () => {
