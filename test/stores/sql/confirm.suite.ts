@@ -12,6 +12,7 @@ import {
   type LeaseLostError,
   type MultiLease,
 } from '../../../src/index.js'
+import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { POOLS, type OpenPool } from '../../contract/sql-contracts.js'
 import { Gate, TrackedPromise } from '../../contract/concurrency.js'
 import { openFixtureForEachTest } from '../../faults/databases/each-test.js'
@@ -201,16 +202,20 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
         [nothing, (lease) => lease.confirm(inTransaction).catch(() => undefined), 'expired'],
       ]
       const calls: Promise<string>[] = []
+      const names: string[] = []
+      const expired = new Gate()
       for (const [kind, start] of Object.entries(starts))
         for (const [i, [before, after]] of cases.entries()) {
           const committed = new Gate()
-          const call = start(`${kind} ${String(i)}`, async (lease) => {
+          const name = `${kind} ${String(i)}`
+          names.push(name, `${name} 2`)
+          const call = start(name, async (lease) => {
             before(lease)
             await user.run('BEGIN')
             await lease.confirm(inTransaction)
             await user.run('COMMIT')
             committed.open()
-            await sleep(3_600)
+            await expired.opened
             await after(lease)
           })
           calls.push(
@@ -221,6 +226,7 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
           )
           await Promise.race([committed.opened, call])
         }
+      await waitUntilExpired(...names).finally(() => expired.open())
       const outcomes = cases.map(([, , outcome]) => outcome)
       expect(await Promise.all(calls)).toEqual(Object.keys(starts).flatMap(() => outcomes))
     })
@@ -233,7 +239,7 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
           await lease.confirm(inTransaction)
           await user.run('COMMIT')
           await expect(lease.confirm(inTransaction)).rejects.toThrow(/transaction/)
-          await sleep(3_600)
+          await waitUntilExpired('twice')
         })
       await expect(work).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
     })
@@ -253,16 +259,23 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
     })
 
     test('sees no change to the row of a fixed lease, whose checks only read it', async () => {
-      const lease = await holdfastOf(server.url, { lockWatchdogTimeout: 1_500 })
+      const { cable, url } = await fixture.cable()
+      const lease = await holdfastOf(url, { lockWatchdogTimeout: 1_500 })
         .lock('checked')
         .acquire({ leaseTime: 600_000 })
       const rowVersion = () => fixture.query("SELECT version FROM holdfast_locks WHERE name = 'checked'")
+      const checkCount = () => cable.sent.filter((text) => text.includes(rowIdOf('checked'))).length
+      // The second check shows that the first has had a whole period to take effect.
+      const waitForTwoChecks = (): Promise<void> => {
+        const earlier = checkCount()
+        return eventuallySlow(async () => checkCount() >= earlier + 2, 'the lease is checked twice')
+      }
       const before = await rowVersion()
       await user.run('BEGIN')
       await lease.confirm(inTransaction)
-      await sleep(1_200)
+      await waitForTwoChecks()
       await user.run('COMMIT')
-      await sleep(600)
+      await waitForTwoChecks()
       expect(await rowVersion()).toEqual(before)
       expect(lease.held).toBe(true)
     })
