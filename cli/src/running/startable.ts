@@ -3,34 +3,51 @@ import { spawnSync } from 'node:child_process'
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { join } from 'node:path'
 import { EXIT_CODES, Exit } from '../exit.js'
-import { canExecuteCommand } from './process-group.js'
+import { findExecutables } from './process-group.js'
 
+/** What may come before the program of a shell line: variables other than PATH, and `exec` without options. */
+const LINE_PREFIX = /^\s*(?:(?!PATH=)\w+=[\w./:-]*[ \t]+)*(?:exec[ \t]+(?=[\w./]))?/
 /** Captures the program of a shell line that must fail without it: one command, or several joined by `&&`. */
-const SIMPLE_LINE = /^\s*([\w./-]+)(?:[ \t](?:[^;|&\n]|&&|>&)*)?$/
-/** Captures a script's interpreter, and the program that `env` would look up. */
-const SHEBANG = /^#![ \t]*(\/\S*\/env(?=[ \t]+(\w[\w.-]*)\s)|\/[^\s\0]+)/
+const SIMPLE_LINE = /^([\w./-]+)(?:[ \t](?:[^;|&\n]|&&|>&)*)?$/
+/**
+ * Captures a script's interpreter, and the program that `env` would look up. The carriage return of a Windows line
+ * ending is part of either name, unless `env -S` splits the line.
+ */
+const SHEBANG = /^#![ \t]*(\/[^ \t\n\0]+)(?:(?<=\/env)[ \t]+(?:(\w[\w.-]*\r?)[ \t\n]|-S[ \t]*(\w[\w.-]*)\s))?/
 
 /** @throws Exit with the shell's code if the program or its interpreter is missing or not executable */
 export function checkStartable([file, ...args]: readonly [string, ...string[]]): void {
-  checkProgram(file)
-  const program = file === '/bin/sh' && args[0] === '-c' ? SIMPLE_LINE.exec(args[1] ?? '')?.[1] : undefined
-  if (program === undefined) return
-  // Only the shell knows its keywords and built-in commands.
-  if (program.includes('/') || spawnSync(file, ['-c', 'command -v -- "$0"', program]).status !== 0)
-    checkProgram(program)
+  const line = file === '/bin/sh' && args[0] === '-c' ? (args[1] ?? '') : ''
+  const program = SIMPLE_LINE.exec(line.replace(LINE_PREFIX, ''))?.[1]
+  const fault =
+    faultOfFile(file) ??
+    faultOfInterpreter(file) ??
+    (program === undefined ? undefined : faultInShell(program))
+  if (fault !== undefined) throw fault
 }
 
-function checkProgram(file: string): void {
-  checkExecutable(file)
-  const [, interpreter, lookedUp] = (file.includes('/') && SHEBANG.exec(readStart(file))) || []
-  for (const program of [interpreter, lookedUp]) if (program !== undefined) checkExecutable(program)
+function faultInShell(program: string): Exit | undefined {
+  if (program.includes('/')) return faultOfFile(program) ?? faultOfInterpreter(program)
+  // Only the shell knows its keywords and built-in commands. It prints a path for anything else.
+  const { status, stdout } = spawnSync('/bin/sh', ['-c', 'command -v -- "$0"', program])
+  if (status !== 0) return faultOfFile(program)
+  return stdout.includes('/') ? faultOfInterpreter(program) : undefined
 }
 
-function checkExecutable(file: string): void {
-  if (canExecuteCommand({ file, env: process.env })) return
+/** The search of the PATH skips a script without an interpreter, so one working file of that name is enough. */
+function faultOfInterpreter(file: string): Exit | undefined {
+  const faults = findExecutables({ file, env: process.env }).map((path) => {
+    const [, interpreter, afterEnv, afterSplit] = SHEBANG.exec(readStart(path)) ?? []
+    return faultOfFile(interpreter) ?? faultOfFile(afterEnv ?? afterSplit)
+  })
+  return faults.includes(undefined) ? undefined : faults[0]
+}
+
+function faultOfFile(file: string | undefined): Exit | undefined {
+  if (file === undefined || findExecutables({ file, env: process.env }).length > 0) return undefined
   const folders = process.env['PATH']?.split(':') ?? []
   const paths = file.includes('/') ? [file] : folders.map((folder) => join(folder, file))
-  throw file !== '' && paths.some((path) => existsSync(path))
+  return file !== '' && paths.some((path) => existsSync(path))
     ? new Exit(EXIT_CODES.notExecutable, `${file}: permission denied`)
     : new Exit(EXIT_CODES.notFound, `${file}: not found`)
 }

@@ -1,7 +1,10 @@
 /** Tests the options of `holdfast run`, its errors, and the environment that it gives the command. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { startHoldfast, holdfast, PROGRAM } from './shell.js'
+import { startHoldfast, startInNewSession, holdfast, PROGRAM } from './shell.js'
 
 let server: RedisServer
 let url: string
@@ -62,12 +65,38 @@ describe('holdfast run', () => {
   test.each([
     [127, ['--', 'no-such-program']],
     [127, ['-c', 'no-such-program --flag']],
+    [127, ['-c', 'DEBUG=1 exec no-such-program']],
     [126, ['--', '/dev/null']],
   ])('does not keep the lock for --min-hold if the command never starts: %i, %j', async (code, argv) => {
     const name = `unstarted:${argv.join('')}`
     expect(await run(name, '--min-hold', '60', ...argv)).toMatchObject({ code })
     expect(await run(name, '-n', '--', 'true')).toMatchObject({ code: 0 })
   })
+
+  const MISSING = '#!/usr/bin/env not-installed\n'
+  test.each([
+    { scripts: [MISSING], argv: ['--', 'tool'], starts: false },
+    { scripts: [MISSING], argv: ['-c', 'tool --flag'], starts: false },
+    { scripts: ['#!/usr/bin/env -S not-installed -u\n'], argv: ['--', 'tool'], starts: false },
+    { scripts: ['#!/bin/sh\r\n'], argv: ['--', 'tool'], starts: false },
+    { scripts: ['#!/usr/bin/env sh\r\n'], argv: ['--', 'tool'], starts: false },
+    { scripts: ['#!/not-installed\n', '#!/bin/sh\n'], argv: ['--', 'tool'], starts: true },
+  ])(
+    'with --min-hold, checks the interpreter of a script in the PATH: %j',
+    async ({ scripts, argv, starts }) => {
+      const folders = scripts.map((script) => {
+        const folder = mkdtempSync(join(tmpdir(), 'holdfast-path-'))
+        onTestFinished(() => rmSync(folder, { recursive: true }))
+        writeFileSync(join(folder, 'tool'), script, { mode: 0o755 })
+        return folder
+      })
+      const path = [...folders, process.env['PATH']].join(':')
+      const name = folders.join()
+      const command = [`PATH=${path}`, process.execPath, PROGRAM, 'run', name, '--min-hold', '60', ...argv]
+      expect(await startInNewSession('env', command, url).ended).toMatchObject({ code: starts ? 0 : 127 })
+      expect(await run(name, '-n', '--', 'true')).toMatchObject({ code: starts ? 1 : 0 })
+    },
+  )
 
   test('keeps the lock for --min-hold if the command has started and failed', async () => {
     expect(await run('failed', '--min-hold', '60', '-c', 'exit 127')).toMatchObject({ code: 127 })
