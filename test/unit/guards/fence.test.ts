@@ -62,7 +62,7 @@ describe.each(['seal', 'check'] as const)('SqlGuard.%s()', (method) => {
     await clock.advance(1_000)
     await expect(guard[method](query, expired)).rejects.toMatchObject(LOST)
     await expect(guard[method](query, overdue)).rejects.toMatchObject(LOST)
-    await expect(guard[method](query, released)).rejects.toMatchObject(LOST)
+    await expect(guard[method](query, released)).rejects.toMatchObject({ code: 'HOLDFAST_NOT_HELD' })
     expect(sent).toEqual([])
   })
 
