@@ -83,6 +83,7 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
       target: { type: 'lock', name: displayName, displayName },
       reentrant: true,
       quorumKey: key,
+      servers: members,
       batchable: false,
       wouldReenter: () => findReenterableMemberLease(config) !== undefined,
       blockingLease: () => findBlockingMemberLease(config),
