@@ -40,7 +40,11 @@ const COSTS: Readonly<Record<string, Costs>> = {
   fairLock: { open: (holdfast, name) => holdfast.fairLock(name), postgres: [ONE, ONE, TWO] },
   'write lock': { open: (holdfast, name) => holdfast.readWriteLock(name).write, postgres: [ONE, ONE, ONE] },
   'read lock': { open: (holdfast, name) => holdfast.readWriteLock(name).read, postgres: [ONE, ONE, ONE] },
-  fencedLock: { open: (holdfast, name) => holdfast.fencedLock(name), postgres: [TWO, TWO, TWO] },
+  fencedLock: {
+    open: (holdfast, name) => holdfast.fencedLock(name),
+    postgres: [ONE, TWO, ONE],
+    mysql: [TWO, TWO, TWO],
+  },
   'fencedLock with counter tokens': {
     options: { fencingTokens: 'counter' },
     open: (holdfast, name) => holdfast.fencedLock(name),
@@ -102,6 +106,27 @@ export function costsOn(brand: DatabaseProfile): void {
     },
   )
 
+  test('each clock token of a batch is the stored one, and follows the clock unless its counter is ahead', async () => {
+    const [{ holdfast }, { holdfast: other }] = [await openCounted(), await openCounted()]
+    const names = ['timed a', 'ahead', 'timed b']
+    const grantAll = () =>
+      Promise.all(names.map((name) => holdfast.fencedLock(name).using(({ token }) => token)))
+    const storedTokens = () => Promise.all(names.map((name) => other.fencedLock(name).token()))
+    await holdfast.fencedLock('ahead').raiseToken(9e15)
+    const first = await grantAll()
+    expect(await storedTokens()).toEqual(first)
+
+    let timeUs = 0
+    await eventually(async () => {
+      timeUs = await other.fencedLock('time').using(({ token }) => token)
+      return timeUs > Math.max(first[0] ?? 0, first[2] ?? 0) + 2_000
+    }, 'the clock has advanced')
+    const second = await grantAll()
+    expect(second.map((token) => token > timeUs - 1_000)).toEqual([true, true, true])
+    expect(second.filter((token) => token >= 9e15)).toEqual([9e15 + 2])
+    expect(await storedTokens()).toEqual(second)
+  })
+
   test.each(['read lock', 'permit'])(
     '%s: two processes whose holds overlap need at most two statements a call',
     async (kind) => {
@@ -157,9 +182,9 @@ export function costsOn(brand: DatabaseProfile): void {
       expect(await attempt()).toMatchObject([{ outcome: 'granted' }, 1])
     })
 
-  test('the renewal of a lock takes one statement', async () => {
+  test.each(['lock', 'fencedLock'] as const)('the renewal of a %s takes one statement', async (kind) => {
     const { holdfast, count } = await openCounted({ clock: new ManualClock() })
-    const lease = await holdfast.lock('renewed').acquire({ leaseTime: 60_000 })
+    const lease = await holdfast[kind](`renewed ${kind}`).acquire({ leaseTime: 60_000 })
     const [, sent] = await count(() => lease.extend(120_000))
     expect(sent).toBe(1)
   })
