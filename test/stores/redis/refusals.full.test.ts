@@ -2,6 +2,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { createHoldfast, type Holdfast } from '../../../src/index.js'
 import { expectToOutlast, PATIENT } from '../../contract/refusals.js'
 import { LastErrorTracker } from '../../../src/stores/redis/clients/shared/last-error.js'
+import { eventually } from '../../support/eventually.js'
 import '../../support/glide.js'
 import { RespConnection } from '../../support/resp-connection.js'
 import { startRedis } from '../../support/server.js'
@@ -41,6 +42,34 @@ describe('a Redis server that has served an instance', () => {
       isSilent: setting === 'maxclients',
     })
   })
+
+  test.each(['ioredis', 'redis', GLIDE])(
+    'is named as refusing %s, which lost a command with its connection',
+    async (library) => {
+      await using server = await startRedis({ access: { password: 'secret' } })
+      await using admin = await RespConnection.open(server.port)
+      await admin.send('AUTH', 'secret')
+      await using holdfast = await open(library, server.url)
+      await expectToOutlast(holdfast, 'interrupted', {
+        begin: async () => {
+          await admin.send('CLIENT', 'PAUSE', '600000', 'WRITE')
+          const interrupted = holdfast
+            .lock('in-flight')
+            .acquire({ waitTime: 1_000 })
+            .catch(() => undefined)
+          const isInFlight = async () =>
+            String(await admin.send('INFO', 'clients')).includes('blocked_clients:1')
+          await eventually(isInFlight, 'the command has reached the server')
+          await admin.send('CONFIG', 'SET', 'requirepass', 'rotated')
+          await admin.send('CLIENT', 'KILL', 'TYPE', 'normal')
+          await admin.send('CLIENT', 'UNPAUSE')
+          await interrupted
+        },
+        end: () => admin.send('CONFIG', 'SET', 'requirepass', 'secret'),
+        reason: /WRONGPASS|NOAUTH/,
+      })
+    },
+  )
 })
 
 test('a closed connection does not hide the refusal before it, unless the client was ready in between', () => {
