@@ -1,11 +1,18 @@
+/** Returns a promise if a callback's result contains work that is still running. The promise never rejects. */
+export type RemainingWork = (result: unknown) => Promise<unknown> | undefined
+
 /**
  * A uniquely named async function that awaits a lock holder's callback. If its name appears in an async stack
  * trace, that holder is awaiting the running code.
  */
 export interface HolderFrame {
   readonly name: string
-  /** Resolves to the result of `work`, and calls `end` as soon as `work` settles. */
-  readonly wait: <T>(work: () => T | PromiseLike<T>, end: () => void) => Promise<T>
+  /** Resolves to the result of `work`, and calls `end` as soon as `work` and any remaining work have settled. */
+  readonly wait: <T>(
+    work: () => T | PromiseLike<T>,
+    end: () => void,
+    remainingWork?: RemainingWork,
+  ) => Promise<T>
 }
 
 /** The maximum number of {@link HolderFrame} functions that are kept for reuse. */
@@ -31,9 +38,16 @@ export function returnFrame(frame: HolderFrame): void {
 function makeFrame(): HolderFrame {
   lastFrameId += 1
   const name = `holdfast:lease:${String(lastFrameId)}`
-  const wait = async <T>(work: () => T | PromiseLike<T>, end: () => void): Promise<T> => {
+  const wait = async <T>(
+    work: () => T | PromiseLike<T>,
+    end: () => void,
+    remainingWork?: RemainingWork,
+  ): Promise<T> => {
     try {
-      return await work()
+      const result = await work()
+      const remaining = remainingWork?.(result)
+      if (remaining !== undefined) await remaining
+      return result
     } finally {
       end()
     }

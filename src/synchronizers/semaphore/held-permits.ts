@@ -4,6 +4,7 @@ import type { SemaphoreEndReply } from '../../engine/operations.js'
 import { REQUEST_TTL_MS } from '../../engine/operations/semaphore.js'
 import type { UnleasedPermits } from '../../lease/hold/open-permits.js'
 import { returnFrame, takeFrame, type HolderFrame } from '../../lease/commands/holder-frame.js'
+import type { CallbackTraits } from '../../lease/hold/lease.js'
 import { SITE_NOT_CAPTURED, type CallSite } from '../../lease/commands/call-sites.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import type { RunnableLease } from '../../locks/run-with-lease.js'
@@ -100,15 +101,16 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   }
 
   /** Runs a callback while holding the permits, and keeps the process alive until it settles. */
-  runCallback<T>(callback: () => T | PromiseLike<T>): Promise<T> {
+  runCallback<T>(callback: () => T | PromiseLike<T>, { remainingWork }: CallbackTraits): Promise<T> {
     const frame = takeFrame()
     this.frame = frame
     this.#runtime.processRef.ref()
-    return frame.wait(callback, () => {
+    const end = (): void => {
       this.frame = undefined
       this.#runtime.processRef.unref()
       returnFrame(frame)
-    })
+    }
+    return frame.wait(callback, end, remainingWork)
   }
 
   get released(): boolean {

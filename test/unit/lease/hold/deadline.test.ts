@@ -48,3 +48,14 @@ test('shorten() also lowers a TTL that a renewal has raised', () => {
   deadline.shorten(20_000)
   expect(deadline.remainingMs).toBe(19_998)
 })
+
+test('a deadline is certain until it passes, but not during a removal or after one', () => {
+  const [passing, removed] = [grant(), grant().deadline]
+  passing.clock.block(passing.deadline.remainingMs - 1)
+  expect(passing.deadline.isCertain).toBe(true)
+  passing.clock.block(1)
+  removed.beginRemoval()
+  expect([passing.deadline.isCertain, removed.isCertain]).toEqual([false, false])
+  removed.endRemoval()
+  expect(removed.isCertain).toBe(false)
+})
