@@ -9,7 +9,7 @@ import { startProxy } from '../../../support/proxy.js'
 import { startRedis } from '../../../support/server.js'
 
 /** Returns an adapter whose probes time out, and a proxy that carries only its test connections. */
-async function startWaiting(now: () => number, settings: object = {}) {
+async function startWaiting(now: () => number, settings: object = {}, hasReplied = true) {
   const server = await startRedis()
   onTestFinished(() => server.stop())
   const proxy = await startProxy({ port: server.port })
@@ -29,6 +29,7 @@ async function startWaiting(now: () => number, settings: object = {}) {
     },
   }
   const adapter = new GlideAdapter(view as unknown as Client, now)
+  if (hasReplied) adapter.decode('PONG')
   await server.send('CLIENT', 'PAUSE', '600000', 'WRITE')
   await expect(adapter.sendCommand(['SET', 'key', '1'], 'key')).rejects.toThrow(/timed out/)
   onTestFinished(adapter.onceReady(() => undefined))
@@ -54,5 +55,19 @@ test('opens at most one test connection a second, and closes each', async () => 
 test('does not blame an outage on settings that allow no test connection', async () => {
   const { adapter } = await startWaiting(() => 0, { credentials: { username: 'user', iamConfig: {} } })
   await eventLoopTurns()
+  expect(adapter.lastError?.message).toMatch(/timed out/)
+})
+
+test('opens no test connection before the first reply, because its refusal would fail a healthy call', async () => {
+  const { proxy, untilMoreProbes } = await startWaiting(() => 0, {}, false)
+  await untilMoreProbes()
+  expect(proxy.accepted).toBe(0)
+})
+
+test('stops blaming a refused password once the client has had a reply', async () => {
+  const { adapter } = await startWaiting(() => 0, { credentials: { username: 'nobody', password: 'wrong' } })
+  await eventually(() => /WRONGPASS/.test(String(adapter.lastError)), 'the refusal is recorded')
+  adapter.decode('PONG')
+  await expect(adapter.sendCommand(['SET', 'key', '1'], 'key')).rejects.toThrow(/timed out/)
   expect(adapter.lastError?.message).toMatch(/timed out/)
 })
