@@ -1,17 +1,14 @@
-/** Returns a promise if a callback's result contains work that is still running. The promise never rejects. */
-export type RemainingWork = (result: unknown) => Promise<unknown> | undefined
-
 /**
  * A uniquely named async function that awaits a lock holder's callback. If its name appears in an async stack
  * trace, that holder is awaiting the running code.
  */
 export interface HolderFrame {
   readonly name: string
-  /** Resolves to the result of `work`, and calls `end` as soon as `work` and any remaining work have settled. */
+  /** Resolves to the result of `work`, and calls `end` as soon as `work` and the promise from `awaitRemaining` have settled. */
   readonly wait: <T>(
     work: () => T | PromiseLike<T>,
     end: () => void,
-    remainingWork?: RemainingWork,
+    awaitRemaining?: (result: T) => Promise<void> | undefined,
   ) => Promise<T>
 }
 
@@ -41,11 +38,11 @@ function makeFrame(): HolderFrame {
   const wait = async <T>(
     work: () => T | PromiseLike<T>,
     end: () => void,
-    remainingWork?: RemainingWork,
+    awaitRemaining?: (result: T) => Promise<void> | undefined,
   ): Promise<T> => {
     try {
       const result = await work()
-      const remaining = remainingWork?.(result)
+      const remaining = awaitRemaining?.(result)
       if (remaining !== undefined) await remaining
       return result
     } finally {

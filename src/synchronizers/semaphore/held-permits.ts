@@ -110,7 +110,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
       this.#runtime.processRef.unref()
       returnFrame(frame)
     }
-    return frame.wait(callback, end, remainingWork)
+    return frame.wait(callback, end, (result) => remainingWork?.(result)?.())
   }
 
   get released(): boolean {

@@ -74,6 +74,24 @@ test('a returned promise that waits for the same lock is rejected', async () => 
   expect(results).toMatchObject([refusal, refusal])
 })
 
+test.each(Object.entries(CALLS).slice(0, 3))(
+  'a lazy promise in the array starts inside the lease of a %s',
+  async (_, using) => {
+    const holdfast = await open()
+    const again = async () => await holdfast.lock('a').using(() => 0)
+    let started: Promise<number> | undefined
+    const lazy = Object.assign(Promise.resolve(0), {
+      then: (resolve: () => void, reject: () => void) => (started ??= again()).then(resolve, reject),
+    })
+    const call = new TrackedPromise(
+      using(holdfast, () => [lazy]).then((items = []) => Promise.allSettled(items)),
+    )
+    await eventLoopTurns(20)
+    expect(call.state).toBe('fulfilled')
+    await expect(started).rejects.toMatchObject({ code: 'HOLDFAST_SELF_HELD' })
+  },
+)
+
 test("a returned array's own methods are not called", async () => {
   const filter = vi.fn<() => void>()
   const rows = Object.assign([1, 2], { filter })
