@@ -23,6 +23,8 @@ export interface FaultContext {
   readonly watchdogMs: number
   /** Force-releases every lock except multi-locks and red locks, and records the removed holders. */
   forceReleaseAll(): Promise<void>
+  /** Injects a further fault, which has its own time span in the history. */
+  inject(fault: Fault): Promise<void>
   readonly record: RecordEvent
 }
 

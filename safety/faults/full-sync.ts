@@ -28,11 +28,16 @@ export async function forceFullSync(primary: RedisServer): Promise<void> {
   await eventually(hasSyncStarted, 'the replicas to start a full sync')
 }
 
+/** Waits until `replicaCount` replicas have received their snapshot, which the primary then lists as online. */
+export async function waitForSnapshots(primary: RedisServer, replicaCount: number): Promise<void> {
+  const areOnline = async (): Promise<boolean> =>
+    String(await primary.send('INFO', 'replication')).split('state=online').length > replicaCount
+  await eventually(areOnline, 'the replicas to receive their snapshots', FULL_SYNC_TIMEOUT_MS)
+}
+
 /** Waits until `replicaCount` replicas are online again, then restores the normal sync speed. */
 export async function waitForFullSync(primary: RedisServer, replicaCount: number): Promise<void> {
-  const areAllOnline = async (): Promise<boolean> =>
-    String(await primary.send('INFO', 'replication')).split('state=online').length > replicaCount
-  await eventually(areAllOnline, 'the replicas to finish their full sync', FULL_SYNC_TIMEOUT_MS)
+  await waitForSnapshots(primary, replicaCount)
   await restoreFullSyncSpeed(primary)
 }
 
