@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { expect, test } from 'vitest'
 import { checkWatchdogExpiry } from '../../../safety/checks/expiry.js'
 import { topologyFault } from '../../../safety/faults/fault.js'
@@ -31,6 +32,7 @@ test('replicas that load a snapshot confirm no renewal, so that time is a fault 
   expect(history.holds.filter(({ lost }) => lost?.reason === 'expired')).not.toEqual([])
   expect(checkWatchdogExpiry(history)).toEqual([])
   const [, forced, loading] = history.faults
+  assert.ok(forced && loading)
   const grantsBetween = history.holds.filter(
     ({ grantedAt }) => grantedAt > forced.to && grantedAt < loading.from,
   )
