@@ -53,7 +53,15 @@ test.for([
 test.for([
   [{}, /either the at or the every option, but got neither/],
   [{ at: 1, every: 1 }, /either the at or the every option, but got both/],
-  [{ at: '2030-01-01' }, /at must be a Date or epoch milliseconds, but is the string/],
+  [{ at: '2030-01-01' }, /at must be a Date, .* or epoch milliseconds, but is the string/],
+  [{ at: null }, /at must be a Date, .* but is null/],
+  [
+    { at: Temporal.PlainDateTime.from('2030-01-01T03:00') },
+    /ZonedDateTime .* but is a Temporal.PlainDateTime$/,
+  ],
+  [{ every: Temporal.Duration.from({ hours: 1 }) }, /every must be a number, .*total\('milliseconds'\)/],
+  [{ at: 1, maxHold: Temporal.Duration.from({ hours: 1 }) }, /maxHold must be .*total\('milliseconds'\)/],
+  [Temporal.Duration.from({ hours: 1 }), /once options must be an object, but are a Temporal.Duration/],
   [{ at: new Date(NaN) }, /at is an invalid Date/],
   [{ at: -1 }, /at must be a whole number from 0/],
   [{ every: 0 }, /every must be a whole number from 1/],
@@ -72,6 +80,20 @@ test.for([
     message,
   )
   expect(engine.requests).toEqual([])
+})
+
+test('an Instant, a ZonedDateTime and a Date of one time are one tick, also without the global Temporal', async () => {
+  const holdfast = await inMemory()
+  const instant = Temporal.Instant.fromEpochMilliseconds(pastTick(1)).add({ nanoseconds: 999_999 })
+  const others = [instant.toZonedDateTimeISO('Asia/Kathmandu'), new Date(pastTick(1))]
+  vi.stubGlobal('Temporal', undefined)
+  onTestFinished(() => void vi.unstubAllGlobals())
+  expect(await holdfast.once('x', { at: instant }, ({ tick }) => tick.at)).toEqual({
+    ran: true,
+    value: pastTick(1),
+  })
+  for (const at of others)
+    expect(await holdfast.once('x', { at }, job)).toEqual({ ran: false, reason: 'done' })
 })
 
 test('a call without a job does not use up the tick', async () => {
