@@ -64,9 +64,13 @@ export class RunningProcess {
   }
 }
 
-/** Starts `holdfast` with these arguments, without a terminal. */
+/** Starts `holdfast` with these arguments, without a terminal. A deprecation warning makes it crash. */
 export function startHoldfast(url: string, ...argv: readonly string[]): RunningProcess {
-  return startInNewSession(process.execPath, [PROGRAM, ...argv], url)
+  return startInNewSession(
+    process.execPath,
+    ['--pending-deprecation', '--throw-deprecation', PROGRAM, ...argv],
+    url,
+  )
 }
 
 /** Runs `holdfast` with these arguments, without a terminal, and resolves when it has exited. */
