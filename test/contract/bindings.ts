@@ -55,7 +55,7 @@ export const BINDINGS = {
   },
   zookeeper: {
     // The versions divide the objects between them.
-    contract: { full: ['3.8', '3.9'] },
+    contract: { full: ['3.8', '3.9', '3.10'] },
     // The default is 3.8, or the installation that HOLDFAST_ZOOKEEPER names.
     starvation: { deep: ['default'] },
     standby: { full: ['default'] },

@@ -2,7 +2,6 @@
 // built-ins, and apt for the download.
 import { spawnSync } from 'node:child_process'
 import { dirname, join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
 
 // redis-tools contains the executable, and redis-server a symlink to it.
@@ -75,7 +74,7 @@ async function download(server) {
   return server
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   try {
     console.log(await ensureRedisServer())
   } catch (error) {

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { relative } from 'node:path'
 import { ensureExtras } from '../dependencies.mjs'
 import { ensureDatabase } from '../servers/databases.mjs'
-import { ensureZookeeper } from '../servers/zookeeper.mjs'
+import { ensureZookeeper, ZOOKEEPER_VERSIONS } from '../servers/zookeeper.mjs'
 import { SQL_SERVERS } from './provide.mjs'
 
 const WITHOUT_EXTRAS = /^test[\\/](unit|contract)[\\/]/
@@ -26,6 +26,10 @@ async function ensureServers(files) {
   for (const { project, needs } of [...SQL_SERVERS, { project: 'pgpool', needs: ['postgres', 'pgpool'] }])
     if (filesOf(project).length > 0) for (const name of needs) await ensureDatabase(name).catch(report)
   if (filesOf('zookeeper').length > 0) await ensureZookeeper().catch(report)
-  if (filesOf('zookeeper').some(({ moduleId }) => readFileSync(moduleId, 'utf8').includes('3.9')))
-    await ensureZookeeper('3.9').catch(report)
+  if (
+    filesOf('zookeeper').some(({ moduleId }) =>
+      /3\.9|3\.10|ZOOKEEPER_VERSIONS/.test(readFileSync(moduleId, 'utf8')),
+    )
+  )
+    for (const version of ZOOKEEPER_VERSIONS) await ensureZookeeper(version).catch(report)
 }

@@ -59,7 +59,7 @@ function lacksServer(task) {
 }
 
 /**
- * Returns what a test or an enclosing suite failed for lack of: the server named in HOLDFAST_MISSING, or one of
+ * Returns what a test or an enclosing suite failed for lack of: a server named in HOLDFAST_MISSING, or one of
  * `TEST_REQUIREMENTS`. Only the first error is checked, because the teardown after a failed setup usually fails too.
  * @param {TestModule | TestSuite | TestCase} task
  * @returns {string | undefined}
@@ -67,9 +67,10 @@ function lacksServer(task) {
 function missingFor(task) {
   if (task.type === 'test' && task.result().state === 'passed') return undefined
   const [firstError] = (task.type === 'test' ? task.result().errors : task.errors()) ?? []
-  const missing = [process.env['HOLDFAST_MISSING'], ...Object.keys(TEST_REQUIREMENTS)].find(
-    (name) => name && firstError?.message.includes(`no ${name} here:`),
-  )
+  const missing = [
+    ...(process.env['HOLDFAST_MISSING'] ?? '').split(','),
+    ...Object.keys(TEST_REQUIREMENTS),
+  ].find((name) => name && firstError?.message.includes(`no ${name} here:`))
   return missing ?? (task.type === 'module' ? undefined : missingFor(task.parent))
 }
 

@@ -265,12 +265,14 @@ function downgrades(fixture: RedissonFixture): void {
 }
 
 function renewals(fixture: RedissonFixture): void {
-  fixture.test("Node's read lease survives when Java's watchdog shortens the lock's TTL", async (scope) => {
+  fixture.test("Node's read lease survives a Java reader that renews and then dies", async (scope) => {
     const node = (await scope.holdfast()).readWriteLock(scope.name)
     const java = await scope.otherJava()
     const lease = await node.read.acquire({ leaseTime: 60_000 })
     await new JavaLock(java.thread('reader'), reference('getReadWriteLock', scope.name, 'readLock')).lock()
-    await eventually(async () => (await scope.ttl()) <= WATCHDOG_MS, "Java's renewal has shortened the TTL")
+    if (fixture.since('4.9.0')) await sleep(WATCHDOG_MS)
+    else
+      await eventually(async () => (await scope.ttl()) <= WATCHDOG_MS, "Java's renewal has shortened the TTL")
     await java.kill()
     await sleep(1.5 * WATCHDOG_MS)
     expect(await javaSides(scope).write.tryLock()).toBe(false)

@@ -296,7 +296,7 @@ function fair(fixture: RedissonFixture): void {
 
 function renewals(fixture: RedissonFixture): void {
   fixture.test(
-    "a Java reader's renewal shortens the lock's TTL, and before 4.4.0 also other readers' holds",
+    "a Java reader's renewal shortens the lock's TTL before 4.9.0, and other readers' holds before 4.4.0",
     async (scope) => {
       const java = new JavaLock(scope.thread(), reference('getReadWriteLock', scope.name, 'readLock'))
       const other = new PeerReadWriteLock(scope.connection, scope.name, OWNER)
@@ -316,8 +316,8 @@ function renewals(fixture: RedissonFixture): void {
       // Older versions reduce every reader's hold to their own watchdog timeout.
       if (fixture.since('4.4.0')) expect(await scope.ttl(theirs)).toBeGreaterThan(VERY_LONG_MS / 2)
       else expect(await scope.ttl(theirs)).toBeLessThanOrEqual(WATCHDOG_MS)
-      // All versions reduce the TTL of the lock key.
-      expect(await scope.ttl()).toBeLessThanOrEqual(WATCHDOG_MS)
+      if (fixture.since('4.9.0')) expect(await scope.ttl()).toBeGreaterThan(VERY_LONG_MS / 2)
+      else expect(await scope.ttl()).toBeLessThanOrEqual(WATCHDOG_MS)
       await java.unlock()
     },
   )

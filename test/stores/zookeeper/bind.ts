@@ -9,8 +9,9 @@ import { slowRepliesSuite } from '../../faults/slow-replies.suite.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
 
 const OBJECTS = {
-  '3.8': ['lock', 'fair', 'single-flight', 'latch', 'once'],
-  '3.9': ['fenced', 'group', 'leader', 'permits', 'read-write', 'multi-lock'],
+  '3.8': ['lock', 'single-flight', 'once'],
+  '3.9': ['fenced', 'group', 'read-write', 'multi-lock'],
+  '3.10': ['fair', 'leader', 'permits', 'latch'],
 } as const
 
 const startFast = () => startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } })

@@ -30,9 +30,9 @@ test('the ZooKeeper test server responds only after it is resumed from a pause',
   expect(await answer).toBe('imok')
 })
 
-test('the ZooKeeper test server can run version 3.9', async () => {
-  await using other = await startZookeeper({ version: '3.9' })
-  expect(await fourLetterCommand(other.port, 'srvr')).toContain('Zookeeper version: 3.9.')
+test.for(['3.9', '3.10'])('the ZooKeeper test server can run version %s', async (version) => {
+  await using other = await startZookeeper({ version })
+  expect(await fourLetterCommand(other.port, 'srvr')).toContain(`Zookeeper version: ${version}.`)
 })
 
 test('a test ensemble has one leader, and elects another when the leader is killed', async () => {
