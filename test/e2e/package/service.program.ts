@@ -5,7 +5,6 @@
  * After the message `hold KIND`, work of that kind pauses until the shutdown has begun. After `hang KIND`, it never ends.
  */
 import { subscribe } from 'node:diagnostics_channel'
-import { once } from 'node:events'
 import { appendFileSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -18,7 +17,7 @@ const [serviceUrl = '', queueUrl = '', ...initialOrders] = process.argv.slice(2)
 const orders = new Set(initialOrders)
 const record = (event: string, name = ''): void =>
   appendFileSync('journal', `${process.pid} ${event} ${name}\n`)
-const signalled = Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT')])
+const signalled = new Promise((resolve) => process.once('SIGTERM', resolve).once('SIGINT', resolve))
 
 /** Works, and then takes a further lock. A name begins with its kind. */
 async function work(name: string): Promise<void> {
