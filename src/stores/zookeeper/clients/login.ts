@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto'
 import type { Connection } from './connection.js'
-import { ZooKeeperError } from './errors.js'
+import { hasCode, ZooKeeperError } from './errors.js'
 import { auth, sasl } from './requests.js'
 
 /** The user's credentials, and the authentication method. */
@@ -13,6 +13,8 @@ export interface Login {
 /** The service name that all ZooKeeper servers and clients use for DIGEST-MD5. */
 const DIGEST_URI = 'zookeeper/zk-sasl-md5'
 const NONCE_COUNT = '00000001'
+const NO_DIGEST_MESSAGE =
+  'The server does not offer SASL with DIGEST-MD5: check its JAAS configuration, and start it with -Dzookeeper.fips-mode=false'
 
 /** Authenticates a connection. Rejects with `AuthFailed` if the server refuses the credentials. */
 export async function logIn(connection: Connection, { user, password, method }: Login): Promise<void> {
@@ -20,7 +22,10 @@ export async function logIn(connection: Connection, { user, password, method }: 
     await connection.request(auth('digest', `${user}:${password}`))
     return
   }
-  const challenge = await connection.request(sasl(''))
+  // This request has no credentials, so a refusal is not about the password.
+  const challenge = await connection.request(sasl('')).catch((error: unknown) => {
+    throw hasCode(error, 'AuthFailed') ? new ZooKeeperError('AuthFailed', NO_DIGEST_MESSAGE) : error
+  })
   const { response, expected } = digestResponse(challenge.value, {
     user,
     password,
@@ -50,11 +55,7 @@ export function digestResponse(
   { user, password, nonce: clientNonce }: DigestCredentials,
 ): { readonly response: string; readonly expected: string } {
   const { realm = '', nonce } = parseDirectives(challenge)
-  if (nonce === undefined)
-    throw new ZooKeeperError(
-      'AuthFailed',
-      'The server does not offer SASL with DIGEST-MD5: check its JAAS configuration',
-    )
+  if (nonce === undefined) throw new ZooKeeperError('AuthFailed', NO_DIGEST_MESSAGE)
   const credentialsHash = createHash('md5')
     .update(encodeForDigest(`${user}:${realm}:${password}`))
     .digest()
