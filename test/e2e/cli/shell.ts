@@ -10,6 +10,9 @@ import { requireLinux } from '../../support/requirements.js'
 /** The path of the CLI script built by `npm run build`. */
 export const PROGRAM: string = fileURLToPath(new URL('../../../cli/dist/holdfast.js', import.meta.url))
 
+/** With these, a deprecation warning fails the command. */
+const STRICT_FLAGS = ['--pending-deprecation', '--throw-deprecation']
+
 /** The exit status and output of a finished process. */
 export interface CommandResult {
   readonly code: number | null
@@ -64,13 +67,9 @@ export class RunningProcess {
   }
 }
 
-/** Starts `holdfast` with these arguments, without a terminal. A deprecation warning makes it crash. */
+/** Starts `holdfast` with these arguments, without a terminal. */
 export function startHoldfast(url: string, ...argv: readonly string[]): RunningProcess {
-  return startInNewSession(
-    process.execPath,
-    ['--pending-deprecation', '--throw-deprecation', PROGRAM, ...argv],
-    url,
-  )
+  return startInNewSession(process.execPath, [...STRICT_FLAGS, PROGRAM, ...argv], url)
 }
 
 /** Runs `holdfast` with these arguments, without a terminal, and resolves when it has exited. */
@@ -80,7 +79,7 @@ export function holdfast(url: string, ...argv: readonly string[]): Promise<Comma
 
 /** Runs a shell script on a pseudo-terminal, with `holdfast` defined as a function. Send keystrokes with `type`. */
 export function onTerminal(url: string, script: string, shell = 'bash'): RunningProcess {
-  const command = `holdfast() { "${process.execPath}" "${PROGRAM}" "$@"; }\nstty cols 120 rows 30\n${script}`
+  const command = `holdfast() { "${process.execPath}" ${STRICT_FLAGS.join(' ')} "${PROGRAM}" "$@"; }\nstty cols 120 rows 30\n${script}`
   const quoted = `'${command.replaceAll("'", `'\\''`)}'`
   return startInNewSession('script', ['-qefc', `${shell} -c ${quoted}`, '/dev/null'], url)
 }

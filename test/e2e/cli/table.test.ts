@@ -3,7 +3,10 @@ import { stripVTControlCharacters } from 'node:util'
 import { expect, test } from 'vitest'
 import { formatTable } from '../../../cli/src/output/table.js'
 import { quoted } from '../../../cli/src/output/text.js'
+import { requireLinux } from '../../support/requirements.js'
 import { TS_LOADER } from '../../support/ts-loader.js'
+import { lockFileForTest } from '../../stores/sql/sqlite/lock-file.js'
+import { onTerminal } from './shell.js'
 
 test('a table lines up wide characters, combining marks and escaped ones', () => {
   const rows = ['注文:1', 'e\u0301', '🔒', 'a\n'].map((name) => [name, 'lock'])
@@ -14,6 +17,13 @@ test('a table lines up wide characters, combining marks and escaped ones', () =>
     '🔒      lock',
     'a\\u{a}  lock',
   ])
+})
+
+test('the built CLI prints a table on a terminal', async () => {
+  requireLinux()
+  const script = 'holdfast run 注文 --every 1h -- true && holdfast jobs'
+  const { code, out } = await onTerminal(lockFileForTest().url, script).ended
+  expect({ code, out }).toEqual({ code: 0, out: expect.stringMatching(/^注文 .* succeeded/m) as unknown })
 })
 
 test('the work of laying out a table grows linearly with its rows', () => {
