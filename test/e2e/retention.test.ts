@@ -1,4 +1,4 @@
-/** Runs on the oldest supported Node, where every promise and timer keeps the async context in which it was made. */
+/** Every timer and socket keeps the async context in which it was made. */
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'

@@ -173,7 +173,7 @@ export class Trial {
     assert.equal(clock.pendingTimers, 0, 'no timer is left')
   }
 
-  /** After a failure, open instances would slow down every later promise in the process. */
+  /** After a failure, open instances would outlive the test. */
   async abandon(): Promise<void> {
     const { clock, own, rival } = this.setup
     this.#endWork?.(true)

@@ -50,7 +50,6 @@ describe('a simulated process', () => {
       storage.run(name, () => setTimeout(() => fired.push([storage.getStore(), performance.now()]), ms))
     clearTimeout(setTimeout(() => fired.push('cancelled'), 5))
     await sleep(60_001)
-    storage.disable()
     expect(fired).toEqual([
       ['early', 10],
       ['tied', 10],

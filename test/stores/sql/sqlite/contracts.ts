@@ -5,7 +5,7 @@ import { simulateLockFiles } from '../../../contract/servers.js'
 import { declareSqlContracts } from '../../../contract/sql-contracts.js'
 import { TempLockFile } from './lock-file.js'
 
-/** Declares a third of the contract suites. The deep run repeats only the first third on a second library. */
+/** Declares a third of the contract suites. */
 export function declareContractShard(shard: 1 | 2 | 3): void {
   const objects = OBJECT_NAMES.filter((name, i) => name !== 'watch' && i % 3 === shard - 1)
   describe('on SQLite', () => {
