@@ -113,6 +113,24 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
     expect(await sealAndRead(b, 2)).toBe(100)
   })
 
+  test("SqlGuard names the cause when the server's lock timeout ends its wait for a frozen transaction", async () => {
+    await a.beginTransaction()
+    await guard.check(queryOn(a), resource, 1)
+    await b.query('SET innodb_lock_wait_timeout = 1')
+    const blocked = {
+      code: 'HOLDFAST_UNAVAILABLE',
+      outcome: 'not-applied',
+      message: expect.stringContaining(
+        `Another transaction keeps the guard's row for '${resource}' locked`,
+      ) as string,
+      cause: { errno: 1205 },
+    }
+    await expect(sealAndRead(b, 2)).rejects.toMatchObject(blocked)
+    await expect(checkAndWrite(b, 2, 0)).rejects.toMatchObject(blocked)
+    await a.commit()
+    expect(await sealAndRead(b, 2)).toBe(100)
+  })
+
   test('SqlGuard compares resource names byte by byte', async () => {
     await guard.seal(queryOn(a), 'Straße', 5)
     await guard.seal(queryOn(a), 'strasse', 1)
