@@ -85,6 +85,8 @@ export class ClientSession {
   #closePromise: Promise<void> | undefined
   #validity: SessionValidity | undefined
   #lastError: Error | undefined
+  /** Why the ACL for new nodes is unknown. Requests that create a node fail with this error, and others work. */
+  #aclError: ZooKeeperError | undefined
   /** The number of handshakes and DNS lookups that have timed out since the last successful connection. */
   #timedOutAttemptCount = 0
   #failedRestoreCheckCount = 0
@@ -140,6 +142,7 @@ export class ClientSession {
 
   /** Creates a znode (`create2` or `createContainer`). */
   create(path: string, data: Uint8Array, mode: CreateMode): Promise<WriteResult<CreatedNode>> {
+    if (this.#aclError !== undefined) return this.#refuseCreate(this.#aclError)
     const reply = this.#write(this.#requests.create(path, data, mode))
     this.#ephemeralTracker.track(
       [{ op: 'create', path, data, mode }],
@@ -172,6 +175,8 @@ export class ClientSession {
     // accept an empty `multi` even from an expired session.
     if (ops.length === 0)
       return Promise.resolve({ results: [], validity: { sentAtMs: this.#clock.now(), durationMs: 0 } })
+    if (this.#aclError !== undefined && ops.some(({ op }) => op === 'create'))
+      return this.#refuseCreate(this.#aclError)
     const reply = this.#write(this.#requests.multi(ops))
     this.#ephemeralTracker.track(
       ops,
@@ -207,35 +212,45 @@ export class ClientSession {
     const rootSegments = this.#config.address.root.split('/')
     let permissionError: ZooKeeperError | undefined
     for (let depth = 2; depth <= rootSegments.length; depth++) {
-      const requests = new NodeRequests('', await this.#aclBelow(rootSegments.slice(0, depth - 1).join('/')))
       try {
+        const requests = new NodeRequests(
+          '',
+          await this.#aclBelow(rootSegments.slice(0, depth - 1).join('/')),
+        )
         await this.send(requests.create(rootSegments.slice(0, depth).join('/'), NO_DATA, 'persistent'))
         permissionError = undefined
       } catch (error) {
-        if (hasCode(error, 'NoAuth')) permissionError = error
+        if (hasCode(error, 'NoAuth', 'InvalidACL')) permissionError = error
         else if (hasCode(error, 'NoNode')) throw permissionError ?? error
         else if (!hasCode(error, 'NodeExists')) throw error
         else permissionError = undefined
       }
     }
     if (permissionError !== undefined && !(await this.hasRoot())) throw permissionError
+    await this.adoptAcl()
   }
 
-  /** Reads the root's ACL, from which the nodes that this session creates get theirs. */
-  async adoptRootAcl(): Promise<void> {
-    const { root } = this.#config.address
-    this.#requests = new NodeRequests(root, await this.#aclBelow(root))
+  /** Reads the ACL from which the nodes that this session creates get theirs. */
+  async adoptAcl(serverPath = this.#config.address.root): Promise<void> {
+    try {
+      this.#requests = new NodeRequests(this.#config.address.root, await this.#aclBelow(serverPath))
+      this.#aclError = undefined
+    } catch (error) {
+      if (!hasCode(error, 'NoNode', 'NoAuth', 'InvalidACL')) throw error
+      this.#aclError = error
+    }
+  }
+
+  /** Reads the ACL again first: callers retry after `NoNode`, and somebody else may have created the root. */
+  async #refuseCreate(error: ZooKeeperError): Promise<never> {
+    if (error.code === 'NoNode') await this.adoptAcl()
+    throw error
   }
 
   async #aclBelow(serverPath: string): Promise<Acl> {
     if (this.#config.acl !== undefined) return NAMED_ACLS[this.#config.acl]
-    try {
-      const { value } = await this.send(getAcl(serverPath === '' ? '/' : serverPath))
-      return inheritAcl(value, this.#login?.user)
-    } catch (error) {
-      if (hasCode(error, 'NoAuth', 'NoNode')) return NAMED_ACLS.open
-      throw error
-    }
+    const path = serverPath === '' ? '/' : serverPath
+    return inheritAcl(path, (await this.send(getAcl(path))).value, this.#login?.user)
   }
 
   /** Whether the root node exists. */

@@ -93,8 +93,8 @@ async function prepareRoot(
   // If the root is `/`, it always exists, and its ACL may forbid the existence check. In that case, test the
   // login with a `sync` request, which needs no permissions.
   if (address.root === '') await session.sync('/zookeeper')
-  else if (!(await session.hasRoot()) && createRoot) await session.ensureRoot()
-  await session.adoptRootAcl()
+  else if (!(await session.hasRoot()) && createRoot) return session.ensureRoot()
+  await session.adoptAcl()
 }
 
 /**

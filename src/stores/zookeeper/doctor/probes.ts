@@ -57,6 +57,7 @@ async function probeServer(address: string, probeOptions: ProbeOptions): Promise
  */
 export async function probeLock(session: ClientSession, root: string): Promise<TestLockFailure | undefined> {
   try {
+    await session.adoptAcl(root)
     await acquireAndRelease(session, `${root}/~doctor-${randomUUID()}`)
     return undefined
   } catch (error) {
