@@ -144,5 +144,8 @@ test('a root that somebody else creates after connect() protects the nodes below
   await using other = await connect(urlOf('shop', '/late'))
   await other.permitSemaphore('pool').trySet(1)
   await holdfast.permitSemaphore('pool').add(1)
-  expect(await deleteAsStranger('/late/pool')).toBe('NoAuth')
+  await using stranger = await openTestSession(server().url)
+  await expect(stranger.setData('/late/pool/permits', Buffer.alloc(0))).rejects.toMatchObject({
+    code: 'NoAuth',
+  })
 })
