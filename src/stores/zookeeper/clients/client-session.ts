@@ -231,7 +231,7 @@ export class ClientSession {
   }
 
   /** Reads the ACL from which the nodes that this session creates get theirs. */
-  async adoptAcl(serverPath = this.#config.address.root): Promise<void> {
+  async adoptAcl(serverPath: string = this.#config.address.root): Promise<void> {
     try {
       this.#requests = new NodeRequests(this.#config.address.root, await this.#aclBelow(serverPath))
       this.#aclError = undefined
