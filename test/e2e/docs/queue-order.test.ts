@@ -58,7 +58,7 @@ test("each customer's messages are handled once and in order, although some fail
 
 test('a holder that has lost the lock removes no message but its own', async () => {
   const started: string[] = []
-  const [stale, next] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const [stale, next] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()]
   const { submit, holdfast, redis } = await startWorkers(async ({ body }) => {
     started.push(body)
     if (started.length === 1) await stale.promise
@@ -69,9 +69,9 @@ test('a holder that has lost the lock removes no message but its own', async () 
   await holdfast.lock('lock:inbox:a').forceRelease()
   await submit('a', 'second')
   await eventually(() => started.includes('second'), 'the next holder has reached the second message')
-  stale.resolve()
+  stale.resolve(undefined)
   await sleep(0) // Its removal is now sent, on the connection that reads the inbox below.
   const inbox = await redis.lrange('inbox:a', 0, -1)
-  next.resolve()
+  next.resolve(undefined)
   expect(inbox).toEqual([expect.stringContaining('second')])
 })
