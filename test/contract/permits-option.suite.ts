@@ -52,9 +52,68 @@ export function permitsOption(harness: Harness, semaphore: SemaphoreFactory): vo
       for (const permits of [2, 6]) expect(await capacityOf(await semaphore(name, { permits }))).toBe(total)
     })
 
-    test('applies again once an option has equalled the total from set()', async () => {
+    test.for<[string, (semaphore: PermitSemaphore) => Promise<unknown>]>([
+      ['set()', (each) => each.set(5)],
+      ['add()', (each) => each.add(2)],
+    ])(
+      'does not change a total from %s even after it has equalled it, and causes no warning',
+      async ([, change]) => {
+        const name = harness.uniqueName()
+        const warnings = collectWarnings(name)
+        const before = await semaphore(name, { permits: 3 })
+        await change(before)
+        for (const permits of [3, 5, 3, 6])
+          expect(await capacityOf(await semaphore(name, { permits }))).toBe(5)
+        expect([await before.totalSource(), warnings]).toEqual(['set', []])
+      },
+    )
+
+    test('applies again once an option has equalled the total from trySet()', async () => {
       const name = harness.uniqueName()
-      await (await semaphore(name)).set(2)
+      const plain = await semaphore(name)
+      await plain.trySet(2)
+      expect(await plain.totalSource()).toBe('other')
+      for (const permits of [2, 3]) expect(await capacityOf(await semaphore(name, { permits }))).toBe(permits)
+      expect(await plain.totalSource()).toBe('option')
+    })
+
+    test('applies at once after resetTotal(), which counts the held permits', async () => {
+      const name = harness.uniqueName()
+      const mine = await semaphore(name, { permits: 3 })
+      await mine.set(5)
+      await mine.acquire(2, LONG_LEASE)
+      await mine.resetTotal()
+      expect([await mine.total(), await mine.available(), await mine.totalSource()]).toEqual([3, 1, 'option'])
+      expect(await capacityOf(await semaphore(name, { permits: 4 }))).toBe(2)
+    })
+
+    test.for([5, 0, -2])(
+      'replaces a total of %i at the next acquire if resetTotal() had no option',
+      async (total) => {
+        const name = harness.uniqueName()
+        const plain = await semaphore(name)
+        await plain.set(1)
+        await plain.add(total - 1)
+        await plain.resetTotal()
+        expect([await plain.total(), await plain.totalSource()]).toEqual([total, 'option'])
+        expect(await capacityOf(await semaphore(name, { permits: 3 }))).toBe(3)
+      },
+    )
+
+    test('is needed for resetTotal() to create a total', async () => {
+      const name = harness.uniqueName()
+      const plain = await semaphore(name)
+      await plain.resetTotal()
+      expect(await plain.totalSource()).toBeNull()
+      await (await semaphore(name, { permits: 2 })).resetTotal()
+      expect(await plain.total()).toBe(2)
+    })
+
+    test('applies again after delete()', async () => {
+      const name = harness.uniqueName()
+      const plain = await semaphore(name)
+      await plain.set(5)
+      await plain.delete()
       for (const permits of [2, 3]) expect(await capacityOf(await semaphore(name, { permits }))).toBe(permits)
     })
 
@@ -90,7 +149,7 @@ export function permitsOption(harness: Harness, semaphore: SemaphoreFactory): vo
     })
 
     test.for<[string, (semaphore: PermitSemaphore) => Promise<unknown>]>([
-      ['set()', (each) => each.set(4)],
+      ['resetTotal()', (each) => each.resetTotal()],
       ['delete()', (each) => each.delete()],
     ])('can be taken back at once with %s', async ([, reset]) => {
       const name = harness.uniqueName()
@@ -109,6 +168,18 @@ export function permitsOption(harness: Harness, semaphore: SemaphoreFactory): vo
         const waiter = theirs.acquire({ pollInterval: LONG_LEASE.leaseTime })
         await untilAsleep(harness.env, wakeups, () => theirs.tryAcquire())
         await (await semaphore(name, { permits: 3 })).acquire()
+        expect((await harness.env.settled(waiter)).held).toBe(true)
+      })
+
+    if (harness.messages)
+      harness.timed('of a waiter ends a pause after resetTotal()', async () => {
+        const name = harness.uniqueName()
+        const [plain, theirs] = [await semaphore(name), await semaphore(name, { permits: 2 })]
+        await plain.set(0)
+        const wakeups = collectEvents('holdfast:wakeup', name)
+        const waiter = theirs.acquire({ pollInterval: LONG_LEASE.leaseTime })
+        await untilAsleep(harness.env, wakeups, () => theirs.tryAcquire())
+        await plain.resetTotal()
         expect((await harness.env.settled(waiter)).held).toBe(true)
       })
 

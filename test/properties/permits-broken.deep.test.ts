@@ -69,7 +69,7 @@ const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = 
     ['counts expired permits as acquired', `'(' .. string.format('%.0f', earlierNowMs)`, `'-inf'`],
   ]),
   ...mutantsOf('set', [
-    ['ignores acquired permits', `- redis.call('zcard', KEYS[2])`, `+ 0`],
+    ['ignores acquired permits', `ARGV[3] - heldCount`, `ARGV[3] + 0`],
     ['is applied twice', `if redis.call('exists', request) == 1 then`, `if false then`],
     [
       'writes no idempotency record when nothing changes',
@@ -125,14 +125,22 @@ const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = 
 /** Bugs in how the total follows the `permits` option. */
 const OPTION_MUTANTS = [
   ...mutantsOf('acquire', [
-    ['takes the fast path despite a changed option', `(option < 0 or record == ARGV[5])`, `true`],
+    [
+      'takes the fast path despite a changed option',
+      `(option < 0 or record == ARGV[5] or record == MARK)`,
+      `true`,
+    ],
+    ['replaces the mark by an equal option', `and record ~= MARK`, ``],
     ['ignores the cap', `cappedUntilMs <= serverMs and`, ``],
     ['never renews the cap', `<= CAP_MS / 2`, `< 0`],
     ['renews the cap for a higher option', `followed == option and`, ``],
     ['publishes a lower total', `available > before`, `available ~= before`],
   ]),
-  ...mutantsOf('set', [['keeps the record', `redis.call('del', KEYS[4])`, ``]]),
-  ...mutantsOf('add', [['keeps the record', `redis.call('del', KEYS[4])`, ``]]),
+  ...mutantsOf('set', [
+    ['leaves no mark', `follows and formatInteger(total) or MARK`, `formatInteger(total)`],
+    ['wakes nobody when the total follows again', `and not follows`, ``],
+  ]),
+  ...mutantsOf('add', [['keeps the record', `writeRecord(counter, KEYS[4], MARK)`, ``]]),
 ]
 
 describe('the Lua scripts of the permit semaphore', () => {

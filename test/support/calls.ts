@@ -79,11 +79,13 @@ const PERMITS: Rows<api.PermitSemaphore> = {
   trySet: ['changes', fill],
   set: ['changes', (permits) => permits.set(1), fill],
   add: ['changes', (permits) => permits.add(-1), fill],
+  resetTotal: ['changes', (permits) => permits.resetTotal(), (permits) => permits.set(1)],
   delete: ['changes', (permits) => permits.delete(), fill],
   remainingTime: ['reads', (permits, _, id) => permits.remainingTime(id).then(Boolean), holdPermit],
   available: ['reads', (permits) => permits.available(), holdPermit],
   acquired: ['reads', (permits) => permits.acquired(), holdPermit],
   total: ['reads', (permits) => permits.total(), holdPermit],
+  totalSource: ['reads', (permits) => permits.totalSource(), holdPermit],
 }
 const LATCH: Rows<api.CountDownLatch> = {
   trySetCount: ['changes', arm],

@@ -63,17 +63,24 @@ export function addSemaphore(holdfast: Command): void {
   withHelp(semaphore, help)
   addSimpleCommand(semaphore, {
     usage: 'show <name>',
-    description: 'print the available and total permits',
+    description: 'print the permits, and what decides their total',
     example: 'semaphore show uploads',
     exits: SUCCESS_EXIT,
     load: async () => (await import('../commands/semaphore.js')).showSemaphore,
   })
   const setCommand = semaphore
     .command('set <name>')
-    .description('set the total permits; held permits stay valid')
+    .description('override --permits; held permits stay valid')
     .argument('<permits>', '', integerParser(0))
   withHelp(setCommand, help).action(async (name: string, permits: number) => {
     const { setSemaphore } = await import('../commands/semaphore.js')
     await setSemaphore(name, permits, setCommand.optsWithGlobals<Parameters<typeof setSemaphore>[2]>())
+  })
+  addSimpleCommand(semaphore, {
+    usage: 'reset <name>',
+    description: 'let the total follow --permits again',
+    example: 'semaphore reset uploads',
+    exits: SUCCESS_EXIT,
+    load: async () => (await import('../commands/semaphore.js')).resetSemaphore,
   })
 }

@@ -50,10 +50,7 @@ async function tryAcquirePermits(runtime: LockRuntime, call: LockCall): Promise<
 function checkTotal(runtime: LockRuntime, call: LockCall, result: AttemptResult): AttemptResult {
   const { permits, permitCount, target } = call
   if (permitCount?.total === undefined) return result
-  const total = {
-    totalPermits: permitCount.total,
-    followsOtherOption: permitCount.followsOtherOption === true,
-  }
+  const total = { totalPermits: permitCount.total, overriddenBy: permitCount.overriddenBy }
   warnIfTotalDiffers(runtime, { displayName: target.displayName, configuredPermits: target.total }, total)
   if (result instanceof Busy) rejectIfAboveTotal(target, permits, total)
   return result
@@ -69,19 +66,19 @@ function checkTotal(runtime: LockRuntime, call: LockCall, result: AttemptResult)
 function rejectIfAboveTotal(
   target: Target,
   permits: number,
-  { totalPermits, followsOtherOption }: StoredTotal,
+  { totalPermits, overriddenBy }: StoredTotal,
 ): void {
   const { total: configuredPermits } = target
   if (
     configuredPermits === undefined ||
     permits <= totalPermits ||
-    (permits <= configuredPermits && (totalPermits < 1 || followsOtherOption))
+    (permits <= configuredPermits && (totalPermits < 1 || overriddenBy === 'option'))
   )
     return
   const advice =
     permits > configuredPermits
       ? ''
-      : `; the permits option (${String(configuredPermits)}) does not change a total that was set by other means: call set()`
+      : `; the permits option (${String(configuredPermits)}) does not change a total that was set by other means: call resetTotal() to apply the option`
   throw new RangeError(
     `permits must not be more than semaphore '${target.displayName}' has in all (${String(totalPermits)}), but is ${String(permits)}${advice}`,
   )

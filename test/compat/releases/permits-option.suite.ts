@@ -1,4 +1,4 @@
-/** Checks a release that does not know the record of a semaphore's `permits` option beside today's version. */
+/** Checks that the latest release and today's version share the record of a semaphore's `permits` option. */
 import { expect, test } from 'vitest'
 import type { Holdfast } from '../../../src/index.js'
 import { CURRENT, type Library } from './libraries.js'
@@ -18,37 +18,66 @@ export function permitsOptionSuite(release: Library, store: Store): void {
     await store.holdfast(CURRENT),
   ]
 
-  test('the release obeys a total that an option has lowered, and can change and delete it', async () => {
+  test.for(['the release', "today's version"])(
+    'an option that %s has lowered caps the other',
+    async (first) => {
+      const name = newName()
+      const [old, current] = await both()
+      const [mine, theirs] = first === 'the release' ? [old, current] : [current, old]
+      expect(await totalAfterUse(theirs, name, 4)).toBe(4)
+      expect(await totalAfterUse(mine, name, 2)).toBe(2)
+      expect(await totalAfterUse(theirs, name, 4)).toBe(2)
+      expect(await totalAfterUse(theirs, name, 1)).toBe(1)
+    },
+  )
+
+  test('the release obeys a marked total, and leaves the mark while its option differs', async () => {
     const name = newName()
     const [old, current] = await both()
-    for (const permits of [4, 2]) expect(await totalAfterUse(current, name, permits)).toBe(permits)
+    await current.permitSemaphore(name).set(2)
     const theirs = old.permitSemaphore(name, { permits: 4 })
     const lease = await theirs.acquire(2, HELD)
-    expect([await theirs.tryAcquire(), await theirs.total(), await lease.release()]).toEqual([
-      null,
-      2,
-      'released',
-    ])
-    await theirs.add(1)
-    expect(await totalAfterUse(current, name, 2)).toBe(3)
+    expect([await theirs.tryAcquire(), await lease.release()]).toEqual([null, 'released'])
+    expect(await totalAfterUse(old, name, 1)).toBe(2)
+    for (const permits of [2, 5]) expect(await totalAfterUse(current, name, permits)).toBe(2)
     expect(await theirs.delete()).toBe(true)
     expect(await totalAfterUse(current, name, 5)).toBe(5)
   })
 
-  test("the release's total stays until an option has equalled it, and then follows", async () => {
+  test('the release takes no marked total below 0 for an option', async () => {
     const name = newName()
     const [old, current] = await both()
-    await totalAfterUse(old, name, 4)
-    const totals = []
-    for (const permits of [2, 4, 5, 2]) totals.push(await totalAfterUse(current, name, permits))
-    expect(totals).toEqual([4, 4, 5, 2])
+    await current.permitSemaphore(name).add(-1)
+    const theirs = old.permitSemaphore(name, { permits: 4 })
+    expect([await theirs.tryAcquire(), await theirs.total()]).toEqual([null, -1])
   })
 
-  test("a total from the release's set() stands", async () => {
+  test('the release drops the mark if its option equals the total, and another set() restores it', async () => {
     const name = newName()
     const [old, current] = await both()
-    await totalAfterUse(current, name, 4)
+    const semaphore = current.permitSemaphore(name)
+    await semaphore.set(5)
+    await totalAfterUse(old, name, 5)
+    expect(await semaphore.totalSource()).toBe('option')
+    await semaphore.set(5)
+    for (const permits of [5, 3]) expect(await totalAfterUse(current, name, permits)).toBe(5)
+  })
+
+  test("the release's option applies after resetTotal()", async () => {
+    const name = newName()
+    const [old, current] = await both()
+    await current.permitSemaphore(name).set(5)
+    await current.permitSemaphore(name).resetTotal()
+    expect(await totalAfterUse(old, name, 3)).toBe(3)
+  })
+
+  test("a total from the release's set() stands until an option equals it", async () => {
+    const name = newName()
+    const [old, current] = await both()
+    await current.permitSemaphore(name).set(4)
     await old.permitSemaphore(name).set(7)
-    for (const permits of [4, 2, 9]) expect(await totalAfterUse(current, name, permits)).toBe(7)
+    const totals = []
+    for (const permits of [4, 9, 7, 9]) totals.push(await totalAfterUse(current, name, permits))
+    expect(totals).toEqual([7, 7, 7, 9])
   })
 }

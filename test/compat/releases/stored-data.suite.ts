@@ -19,6 +19,7 @@ const ADDED_IN: Readonly<Record<string, readonly string[]>> = {
   '6cf754c3': ['tick', 'ticket', 'reservation'],
   e1316e93: ['run record', 'release request', 'pause'],
   fdbc0f2f: ['announced run', 'sweep schedule'],
+  '9176064e': ['permits option'],
 }
 
 interface Version {
@@ -239,6 +240,18 @@ function declareTests(
     const semaphore = reader.permitSemaphore(name, { permits: 3 })
     expect((await semaphore.acquire(3, HELD)).ids).toHaveLength(3)
     expect([await semaphore.tryAcquire(), await semaphore.total()]).toEqual([null, 3])
+  })
+
+  stored('permits option', "one version's option replaces the other's, unless that has a cap", async () => {
+    const [name, capped] = [newName(), newName()]
+    const use = (holdfast: Holdfast, each: string, permits: number): Promise<number> =>
+      holdfast.permitSemaphore(each, { permits }).using(() => holdfast.permitSemaphore(each).total())
+    const reader = await afterClosing(async (writer) => {
+      await use(writer, name, 3)
+      for (const permits of [3, 2]) await use(writer, capped, permits)
+    })
+    const totals = [await use(reader, name, 5), await use(reader, capped, 5), await use(reader, capped, 1)]
+    expect(totals).toEqual([5, 2, 1])
   })
 
   stored('count-down latch', 'one version reads the count that the other stored before closing', async () => {

@@ -26,7 +26,7 @@ function release(owner: string, tombstoneMs = 0): Step {
 }
 
 const renew: Step = (name) => ({ op: 'permits.renew', holds: [{ name, owner: 'a' }], ttlMs: 5 * HOUR_MS })
-const lower: Step = (name) => ({ op: 'permits.set', name, permits: 1, request: name })
+const lower: Step = (name) => ({ op: 'permits.set', name, permits: 1, follows: false, request: name })
 
 /**
  * Each race starts with two permits, of which `a` is held. A result lists the two outcomes, the available permits, and

@@ -10,7 +10,7 @@ import type { StoredCounter } from '../znodes/counters.js'
  */
 interface CounterJson {
   readonly count?: number
-  /** The last `permits` option that equalled a semaphore's total. The field is optional in layout 1. */
+  /** The record of a semaphore's `permits` option. The field is optional in layout 1. */
   readonly option?: StoredOption
   readonly until?: number
   readonly requests?: readonly (readonly [request: string, note: string, endMs: number])[]

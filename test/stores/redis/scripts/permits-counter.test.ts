@@ -10,6 +10,7 @@ import {
   RECORD_KEY,
   MAX_COUNT,
   COUNTER,
+  OPTION_KEY,
   FUTURE_MS,
   acquire,
   addPermits,
@@ -65,7 +66,7 @@ describe('the scripts that change the permit counter', () => {
     await seed(5)
     expect(await set(5)).toEqual({
       reply: { outcome: 'set' },
-      keys: { [COUNTER]: text(5, 'none'), ...recorded() },
+      keys: { [COUNTER]: text(5, 'none'), [OPTION_KEY]: text('set', 'none'), ...recorded() },
       messages: [],
     })
     await connection.command('SET', COUNTER, 2)

@@ -4,12 +4,14 @@ import { connect } from '../../../../src/index.js'
 import {
   A,
   acquire,
+  addPermits,
   B,
   C,
   connection,
   COUNTER,
   OPTION_KEY,
   server,
+  set,
   setUpPermitServer,
 } from './permits-fixture.js'
 
@@ -25,6 +27,12 @@ test.each([
   await acquire([A], { total: 4 })
   await connection.command('PEXPIRE', COUNTER, 600_000)
   await acquire(ids, { total })
+  for (const key of [COUNTER, OPTION_KEY]) expect(await ttlOf(key)).toBeGreaterThan(300_000)
+})
+
+test.each([set, addPermits])("the mark of a total gets the counter's TTL (%#)", async (change) => {
+  await connection.command('SET', COUNTER, 4, 'PX', 600_000)
+  await change(2)
   for (const key of [COUNTER, OPTION_KEY]) expect(await ttlOf(key)).toBeGreaterThan(300_000)
 })
 

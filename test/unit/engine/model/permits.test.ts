@@ -176,7 +176,7 @@ describe('maintaining leased permits', () => {
     const count = (state: KeyState) => model.count(state, { op: 'permits.count', name }, at(1_000))
     expect(count(holding(1, { [A]: 1_000, [B]: 1_001 }))).toEqual({
       state: holding(2, { [B]: 1_001 }),
-      reply: { outcome: 'counted', available: 2, acquired: 1 },
+      reply: { outcome: 'counted', available: 2, acquired: 1, source: 'other' },
       wake: { hint: 'one', payload: '2' },
     })
     expect(count(FREE).reply).toEqual({ outcome: 'uninitialised', acquired: 0 })
@@ -185,7 +185,7 @@ describe('maintaining leased permits', () => {
 
 describe('the permit counter', () => {
   const set = (state: KeyState, permits: number, request = 'r') =>
-    model.set(state, { op: 'permits.set', name, permits, request }, at(0))
+    model.set(state, { op: 'permits.set', name, permits, follows: false, request }, at(0))
   const add = (state: KeyState, permits: number, request = 'r') =>
     model.add(state, { op: 'permits.add', name, permits, total: undefined, request }, at(0))
   const trySet = (state: KeyState, permits: number, request = 'r') =>

@@ -1,7 +1,7 @@
 import type { Delivery } from '../../../../engine/engine.js'
 import type { Handlers, PermitsOperation } from '../../../../engine/operations.js'
 import type { Counters } from '../counters.js'
-import { addToTotal, setTotal } from './totals.js'
+import { addToTotal, setTotal, trySetTotal } from './totals.js'
 import type { Permits } from './permits.js'
 
 /** The operations of the permit semaphore, whose permits have ids and leases. */
@@ -20,6 +20,6 @@ export const permitsHandlers: Handlers<
   'permits.ttl': ({ name, id }, delivery, { permits }) => permits.remainingTime(name, id, delivery),
   'permits.count': ({ name }, delivery, { permits }) => permits.count(name, delivery),
   'permits.set': (operation, delivery, { counters }) => setTotal(counters, operation, delivery),
-  'permits.try-set': (operation, delivery, { counters }) => setTotal(counters, operation, delivery),
+  'permits.try-set': (operation, delivery, { counters }) => trySetTotal(counters, operation, delivery),
   'permits.add': (operation, delivery, { counters }) => addToTotal(counters, operation, delivery),
 }

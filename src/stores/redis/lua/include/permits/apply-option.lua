@@ -1,12 +1,3 @@
--- Stores the record, which expires with the counter.
-local function writeRecord(counter, optionKey, record)
-  redis.call('set', optionKey, record)
-  local counterMs = redis.call('pttl', counter)
-  if counterMs >= 0 then
-    redis.call('pexpire', optionKey, counterMs)
-  end
-end
-
 -- Applies the caller's option, and returns the number of available permits and the record. A missing counter is
 -- created, without the permits that are still held, in case it was deleted while they were in use.
 local function applyOption(counter, leases, optionKey, record, available, option)
@@ -28,7 +19,7 @@ local function renewCap(counter, optionKey, record, total, option)
   end
 end
 
--- Returns 1 if the total follows another caller's option, and otherwise 0.
-local function followsOtherOption(record, total, option)
-  return option >= 0 and option ~= total and followedOption(record, total) and 1 or 0
+-- Returns what overrides the caller's option: 'set', 'option' or ''.
+local function overriderOf(record, total, option)
+  return record == MARK and MARK or option ~= total and followedOption(record, total) and 'option' or ''
 end
