@@ -14,7 +14,7 @@ import {
   type Parameter,
   type AddressParts,
 } from './syntax.js'
-import { IOREDIS_PROFILES, readTls, rejectChannelBinding, type Tls } from './tls.js'
+import { IOREDIS_PROFILES, normaliseName, readTls, rejectChannelBinding, type Tls } from './tls.js'
 import { serverNameOf } from './tls-options.js'
 
 /** The arguments of AUTH. */
@@ -70,6 +70,10 @@ const EXTRA_PARAMETERS: Readonly<Record<RedisAddressKind, readonly string[]>> = 
   cluster: [],
   sentinel: ['sentinelUsername', 'sentinelPassword'],
 }
+
+/** The normalised names of other clients' protocol, timeout, retry and pool settings. None can select other locks. */
+const HARMLESS_PARAMETER =
+  /^(protocol|clientname|poolfifo)$|timeout|retr(y|ies)|keepalive|healthcheck|poolsize|^connmax|(conns|connections)$/
 
 /**
  * Parses the address of a Redis server, Unix socket, Sentinel set or cluster.
@@ -151,12 +155,15 @@ function kindOf(scheme: string): RedisAddressKind {
   return /unix|socket/.test(scheme) ? 'socket' : 'server'
 }
 
-/** Any unknown parameter may be another tool's way to select a database or a prefix, so it is refused. */
+/** Any other parameter may be another tool's way to select a database or a prefix, so it is refused. */
 function checkParameters(kind: RedisAddressKind, parameters: readonly Parameter[], place: Place): void {
   checkPlace(parameters, place)
   const knownNames = [...EXTRA_PARAMETERS[kind], ...COMMON_PARAMETERS]
   const unknown = parameters.find(
-    (parameter) => !knownNames.includes(parameter.name) && !namesPlace(parameter),
+    (parameter) =>
+      !knownNames.includes(parameter.name) &&
+      !namesPlace(parameter) &&
+      !HARMLESS_PARAMETER.test(normaliseName(parameter.name)),
   )
   if (unknown === undefined) return
   const remedy = `pass a client of your own to createHoldfast(), or use the option keyPrefix. Holdfast reads only ${knownNames.join(', ')} and the TLS parameters`

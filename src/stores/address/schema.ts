@@ -31,8 +31,8 @@ function firstSchemaOf(searchPath: string): string {
 /** Creates the error for the result of {@link findIgnoredSchema}. `table` is the name of the lock table. */
 export function ignoredSchemaError({ label }: Parameter, table: string): TypeError {
   return invalidAddress(
-    `has ${label}, which pg ignores, so the locks have been in the connection's default schema, usually in ` +
-      `public.${abbreviate(table)}. (With postgres.js, search_path and role took effect.) To keep them where they are, ` +
-      `name that schema in the option table, or with --table in the CLI. ${MOVE_ADVICE}`,
+    `has ${label}, which pg ignores, so the locks have been in the login's default schema. (With postgres.js, ` +
+      `search_path and role took effect.) To keep them where they are, find the schema that has ${abbreviate(table)} in the ` +
+      `view pg_tables, and write SCHEMA.${abbreviate(table)} in the option table, or with --table in the CLI. ${MOVE_ADVICE}`,
   )
 }
