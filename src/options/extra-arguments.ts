@@ -41,7 +41,9 @@ export function checkArguments(method: string, options: unknown, extraArgument?:
     const remedy = CALLBACK_REMEDIES[method] ?? `${method}(…).using(callback)`
     throw new TypeError(`${method}() takes no callback. Use ${remedy}`)
   }
-  if (extraArgument !== undefined) throw ignoredArgument(method, 'Pass all its options in one object')
+  // With a number as the options, their own check fails next, and names the option that was meant.
+  if (extraArgument !== undefined && typeof options !== 'number')
+    throw ignoredArgument(method, 'Pass all its options in one object')
 }
 
 /** Checks a method that runs no work. @throws TypeError if it has an argument after its last parameter */

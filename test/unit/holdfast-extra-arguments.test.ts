@@ -50,6 +50,8 @@ describe.for(
     await expect(call(holdfast, each, { waitTime: 1 })).rejects.toThrow(
       `${method}() would ignore its last argument`,
     )
+    const withNumber = [...each.slice(0, -1), 1] as unknown as Call
+    await expect(call(holdfast, withNumber, 10)).rejects.toThrow(/must|would ignore|ticket/)
     expect(holdfast.stats().held).toBe(0)
   })
 })
