@@ -61,6 +61,26 @@ test.each([
   },
 )
 
+const NAMES = Array.from({ length: 500 }, (_, i) => `name${i}`)
+const HUGE = 'x'.repeat(5 * 2 ** 20)
+
+test.each([
+  ['hash', ['HSET', 'a', ...NAMES.flatMap((name) => [name, 'on']), 'huge', HUGE], ['HDEL', 'a', 'name7']],
+  ['set', ['SADD', 'a', ...NAMES, HUGE], ['SREM', 'a', 'name7']],
+  ['sorted set', ['ZADD', 'a', ...NAMES.flatMap((name, i) => [i, name]), 250, HUGE], ['ZREM', 'a', 'name7']],
+] as const)(
+  'a polling watch never dumps a %s with one huge element among many small ones',
+  async (_type, [create, ...value], [change, ...args]) => {
+    await using fixture = await openWatchServer('')
+    await fixture.command(create, ...value)
+    const recorded = await readyWatch(fixture, fixture.holdfast(), { keys: 'a', interval: 10 })
+    await fixture.command(change, ...args)
+    await recorded.until('change a')
+    expect(await fixture.command('INFO', 'commandstats')).not.toContain('cmdstat_dump')
+    expect(recorded.changes).toMatchObject([{ sampled: true }])
+  },
+)
+
 test('a watch with keyspace notifications does not read a large value whole', async () => {
   await using fixture = await openWatchServer('KEA')
   const recorded = await readyWatch(fixture, fixture.holdfast(), { keys: 'a', interval: HOUR_MS })
@@ -94,8 +114,6 @@ test('a watch reads many large values in several script calls and reports every 
   await eventually(() => recorded.lines.length === 40, 'all changes are reported')
   expect(recorded.lines.sort()).toEqual(keys.map((key) => `change ${key}`).sort())
 })
-
-const HUGE = 'x'.repeat(5 * 2 ** 20)
 
 test('a polling watch reads huge elements once in ten polls, and still reports a change that keeps their size', async () => {
   await using fixture = await openWatchServer('')

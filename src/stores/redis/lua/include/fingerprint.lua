@@ -6,12 +6,12 @@ local function elementCount(key, kind)
   return countCommands[kind] and redis.call(countCommands[kind], key) or 0
 end
 
--- Estimates the size of a value in bytes without reading it.
-local function estimateBytes(key, kind)
+-- Estimates the size of a value in bytes without reading it, from this many of its elements, or from all for 0.
+local function estimateBytes(key, kind, samples)
   if kind == 'string' then
     return redis.call('strlen', key)
   end
-  local usage = redis.pcall('memory', 'usage', key, 'samples', 5)
+  local usage = redis.pcall('memory', 'usage', key, 'samples', samples or 5)
   return type(usage) == 'number' and usage or elementCount(key, kind) * 64
 end
 

@@ -9,7 +9,7 @@ local exactBytes, wholeBytes, budgetBytes = tonumber(ARGV[1]), tonumber(ARGV[2])
 
 local function hashWhole(key, kind, size)
   local hash, readBytes = fullFingerprint(key, kind)
-  -- The estimate can miss a large element, and a dump is compressed.
+  -- A dump is compressed.
   return hash, math.max(readBytes, size)
 end
 
@@ -33,6 +33,12 @@ for i, key in ipairs(KEYS) do
   local fingerprint, exact, memo, wholeHash = '', '1', '', ''
   if kind ~= 'none' then
     local size, readBytes = estimateBytes(key, kind), 0
+    -- The estimate can miss a large element, so measure them all before reading them. That costs about as much as
+    -- hashing 8 bytes for each.
+    if kind ~= 'stream' and kind ~= 'string' and size <= math.max(exactBytes, wholeBytes) then
+      size = math.max(size, estimateBytes(key, kind, 0))
+      budgetBytes = budgetBytes - 8 * elementCount(key, kind)
+    end
     if kind ~= 'stream' and size <= exactBytes then
       fingerprint, readBytes = hashWhole(key, kind, size)
     elseif kind ~= 'stream' and size <= wholeBytes then
