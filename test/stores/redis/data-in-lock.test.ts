@@ -76,6 +76,46 @@ test.each(Object.entries(USES))("%s leaves the application's own TTL on its data
   expect(Math.round(Number(await server.send('PTTL', KEY)) / DAY_MS)).toBe(1)
 })
 
+test.each(Object.entries(USES))(
+  "%s leaves the application's own TTL if it is below the lease",
+  async (_, use) => {
+    await using holdfast = await connectAs('persistent')
+    await use(holdfast, () => writeRecord().then(() => server.send('PEXPIRE', KEY, 15_000)))
+    expect(await server.send('PTTL', KEY)).toBeGreaterThan(0)
+  },
+)
+
+test.for([MIN_HOLD, { leaseTime: MIN_HOLD.minHold }])(
+  "a release with %o leaves the application's own TTL of minutes, and removes that of the lease",
+  async (options) => {
+    await using holdfast = await connectAs('persistent')
+    for (const lock of [holdfast.lock(KEY), holdfast.readWriteLock(KEY).read]) {
+      await lock.using(options, () => writeRecord().then(() => server.send('PEXPIRE', KEY, 300_000)))
+      expect(await server.send('PTTL', KEY)).toBeGreaterThan(0)
+      await server.send('DEL', KEY)
+      await lock.using(options, () => writeRecord())
+      expect(await server.send('PTTL', KEY)).toBe(-1)
+      await server.send('DEL', KEY)
+    }
+  },
+)
+
+test.each(['lock', 'fencedLock'] as const)(
+  "a hand-off of a %s does not replace the application's own TTL",
+  async (kind) => {
+    await using holdfast = await connectAs('persistent')
+    const lease = await holdfast[kind](KEY).acquire()
+    const next = holdfast[kind](KEY)
+      .using({ leaseTime: 60_000 }, () => 'ran')
+      .catch(String)
+    await writeRecord()
+    await server.send('PEXPIRE', KEY, 15_000)
+    expect(await lease.release()).toBe('released')
+    expect(await next).toMatch(/^WrongTypeError/)
+    expect(await server.send('PTTL', KEY)).toBeGreaterThan(0)
+  },
+)
+
 test.each([0, 1])(
   'a multi-lock keeps the data under member %i if only that one was extended',
   async (index) => {

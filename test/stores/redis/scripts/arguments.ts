@@ -58,7 +58,7 @@ export const locks = {
       publish: 'PUBLISH',
       keepMs: 0,
       tombstoneMs: 0,
-      longestTtlMs: 0,
+      ttlRange: '',
       ...args,
     }
   },

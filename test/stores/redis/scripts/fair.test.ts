@@ -71,7 +71,7 @@ const abandon = (owner: string, args?: Abandon): Promise<Step<scripts.FairAbando
   fixture.run(scripts.fairAbandon, abandonArgs(owner, args))
 
 function releaseArgs(owner: string, args: Release = {}): scripts.FairReleaseArgs {
-  const defaults = { keepMs: 0, longestTtlMs: 0, tombstoneMs: 0, nowMs: START }
+  const defaults = { keepMs: 0, ttlRange: '', tombstoneMs: 0, nowMs: START }
   return { ...keys, ...publishArgs, tombstone: tombstoneOf(owner), owner, ...defaults, ...args }
 }
 

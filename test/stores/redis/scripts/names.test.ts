@@ -62,7 +62,7 @@ describe.each(NAMES)('with the lock name %j', (name, inside) => {
       lock: name,
       owner: OWNER,
       keepMs: 0,
-      longestTtlMs: 0,
+      ttlRange: '',
       tombstoneMs: 60_000,
       ...lock,
     })
@@ -108,7 +108,7 @@ describe('the lock scripts', () => {
       expect((await fixture.run(scripts.lockAcquire, { ...UNRESERVED, ...other })).reply.outcome).not.toBe(
         'granted',
       )
-      const to = { channel: lockChannel('n'), publish: 'PUBLISH', keepMs: 0, longestTtlMs: 0, tombstoneMs: 0 }
+      const to = { channel: lockChannel('n'), publish: 'PUBLISH', keepMs: 0, ttlRange: '', tombstoneMs: 0 }
       const step = await fixture.run(scripts.lockRelease, { ...lock, ...to })
       expect(step.reply).toEqual({ outcome: 'released' })
       expect(step.keys).toEqual({})

@@ -33,7 +33,7 @@ const leave = (i: number) =>
     ...keysOf(ownerOf(i)),
     ...publishArgs,
     keepMs: 0,
-    longestTtlMs: 0,
+    ttlRange: '',
     tombstoneMs: 0,
   })
 const renew = (i: number) =>

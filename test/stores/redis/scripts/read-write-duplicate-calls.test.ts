@@ -31,7 +31,7 @@ const leaveRead = (owner: string, count: number) => fixture.run(scripts.readLeav
 const endRead = (owner: string, { tombstoneMs = 0 } = {}) =>
   fixture.run(
     scripts.readRelease,
-    { lock, tombstone: tombstoneOf(owner), owner, ...publishArgs, keepMs: 0, longestTtlMs: 0, tombstoneMs },
+    { lock, tombstone: tombstoneOf(owner), owner, ...publishArgs, keepMs: 0, ttlRange: '', tombstoneMs },
     { mayShorten: true },
   )
 const write = (owner: string, count = 1) =>
@@ -52,7 +52,7 @@ const endWrite = (owner: string, { tombstoneMs = 0 } = {}) =>
       owner,
       ...publishArgs,
       keepMs: 0,
-      longestTtlMs: 0,
+      ttlRange: '',
       tombstoneMs,
     },
     { mayShorten: true },
@@ -192,7 +192,7 @@ describe('read/write lock scripts under adverse conditions', () => {
       tombstone: tombstoneOf(OWNER),
       owner: OWNER,
       keepMs: 0,
-      longestTtlMs: 0,
+      ttlRange: '',
       tombstoneMs: 0,
     }
     const reading = await fixture.run(scripts.readRelease, { ...args, ...refused })

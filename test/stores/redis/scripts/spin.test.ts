@@ -20,7 +20,7 @@ const release = (args: Partial<scripts.SpinReleaseArgs> = {}, mayShorten = false
     tombstone: TOMBSTONE_KEY,
     owner: OWNER,
     keepMs: 0,
-    longestTtlMs: 0,
+    ttlRange: '',
     tombstoneMs: 0,
     ...args,
   }

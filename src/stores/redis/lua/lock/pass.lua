@@ -7,6 +7,8 @@
 -- RETURNS -2: dead
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
+-- INCLUDE: owners
+-- INCLUDE: has-data
 local lock, nextOwner = KEYS[1], ARGV[2]
 if redis.call('hexists', lock, nextOwner) == 1 then
   if redis.call('pttl', lock) <= tonumber(ARGV[3]) then
@@ -17,7 +19,8 @@ end
 if redis.call('exists', KEYS[2]) == 1 then
   return -2
 end
-if mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[4], 0, true) and redis.call('hexists', lock, ARGV[1]) == 1 then
+-- A new lease would replace the TTL of the application's data, so such a lock must be released instead.
+if (mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[4], 0, true) or hasData(lock)) and redis.call('hexists', lock, ARGV[1]) == 1 then
   return -5
 end
 -- Run HDEL first: a server that is out of memory accepts HDEL, and then accepts all later writes in the script.
