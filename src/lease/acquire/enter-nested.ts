@@ -4,7 +4,7 @@ import { ownTtlOf } from '../../options/options.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import { sleep } from '../commands/sleep.js'
 import { toUnavailableError } from '../commands/failures.js'
-import { leaseMsOf, storedTtlOf, tokenOf } from './attempt.js'
+import { leaseMsOf, tokenOf } from './attempt.js'
 import { makeLease } from '../hold/lease-subtypes.js'
 import type { HeldLease } from '../hold/lease.js'
 import { invalidTokenError, wrongLockTypeError } from './holders.js'
@@ -150,8 +150,7 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
   const wallOffsetMs = wallOffset(clock)
   try {
     const deadlineMs = call.attemptDeadline(commands.timeoutMs)
-    const reentry = typeOf(target).acquire(target, hold.owner, { count, leaseMs: storedTtlOf(call, ttlMs) })
-    hold.minHoldTtlMs = Math.max(hold.minHoldTtlMs, call.options.minHoldMs)
+    const reentry = typeOf(target).acquire(target, hold.owner, { count, leaseMs: ttlMs })
     const operation = call.options.mayEndWithProcess ? reentry : hold.withdrawBinding(reentry)
     const reply = await commands.send(operation, delivery, {
       deadlineMs,

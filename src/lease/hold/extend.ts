@@ -1,6 +1,7 @@
 /** Raises the TTL of one lease at its holder's request. The watchdog sends all other renewals. */
 import { newDelivery } from '../../engine/engine.js'
 import type { RenewReply } from '../../engine/operations.js'
+import { waitAtMost } from '../../util/timeouts.js'
 import { isRetryable, toUnavailableError } from '../commands/failures.js'
 import { retry } from '../commands/retry.js'
 import { typeOf } from '../targets/target.js'
@@ -60,4 +61,22 @@ export async function raiseTtl(
     lease.assertLive()
     throw toUnavailableError(error, lease.lock, typeOf(target).noun)
   }
+}
+
+/**
+ * Raises the stored TTL to a `minHold`, because only the TTL keeps that after a crash. The deadline stays, so that the
+ * holder gives up as soon as any other. Never rejects: an unanswered command may have been applied, so the work must run.
+ */
+export async function storeMinHold(runtime: HoldRuntime, hold: Hold, ttlMs: number): Promise<boolean> {
+  const { commands, clock, compensations } = runtime
+  const { target, owner } = hold
+  hold.minHoldTtlMs = Math.max(hold.minHoldTtlMs, ttlMs)
+  const operation = typeOf(target).renew([{ name: target.name, owner }], ttlMs)
+  let isAnswered = false
+  const stored = commands.query(operation, target.displayName).then(
+    () => (isAnswered = true),
+    () => compensations.abandon(operation, hold.remainingMs),
+  )
+  await waitAtMost(hold.remainingMs / 3, stored, { clock, keepAlive: true })
+  return isAnswered
 }

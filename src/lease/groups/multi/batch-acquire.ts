@@ -1,12 +1,6 @@
 import { newDelivery } from '../../../engine/engine.js'
 import type { MultiAcquireReply } from '../../../engine/operations.js'
-import {
-  createLease,
-  leaseMsOf,
-  throwIfLeaseTooShort,
-  replaceOwner,
-  storedTtlOf,
-} from '../../acquire/attempt.js'
+import { createLease, leaseMsOf, throwIfLeaseTooShort, replaceOwner } from '../../acquire/attempt.js'
 import { Busy, BUSY_RESERVED, LockCall } from '../../waiting/lock-call.js'
 import { maybeApplied } from '../../commands/failures.js'
 import type { HeldLease } from '../../hold/lease.js'
@@ -56,7 +50,6 @@ export async function attemptBatch(
   const { commands, clock, compensations } = runtime
   const { owner, options } = call
   const leaseMs = leaseMsOf(runtime, call)
-  const storedTtlMs = storedTtlOf(call, leaseMs)
   const names = members.map(({ target }) => target.name)
   const delivery = newDelivery()
   const wallOffsetMs = wallOffset(clock)
@@ -66,13 +59,13 @@ export async function attemptBatch(
     interrupt: call,
   }
   const undoAll = (): void => {
-    for (const { target } of members) compensations.acquire(target, owner, storedTtlMs)
+    for (const { target } of members) compensations.acquire(target, owner, leaseMs)
     replaceOwner(runtime, call)
   }
   let reply: MultiAcquireReply
   try {
     const waitedMs = waitedMsOf(call, clock.now())
-    const operation = { op: 'multi.acquire', names, owner, leaseMs: storedTtlMs, waitedMs } as const
+    const operation = { op: 'multi.acquire', names, owner, leaseMs, waitedMs } as const
     reply = await commands.send(bindIf(endsWithProcess(runtime, options), operation), delivery, sendOptions)
   } catch (error) {
     if (delivery.sends > 0 && maybeApplied(error)) undoAll()

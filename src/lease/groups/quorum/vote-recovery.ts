@@ -1,5 +1,5 @@
 import type { Timer } from '../../../util/clock.js'
-import { attempt, leaseMsOf, storedTtlOf } from '../../acquire/attempt.js'
+import { attempt, leaseMsOf } from '../../acquire/attempt.js'
 import { LockCall } from '../../waiting/lock-call.js'
 import { HeldLease } from '../../hold/lease.js'
 import { initialTtlMs, type QuorumLockConfig, type QuorumMember, type UnansweredAttempt } from './quorum.js'
@@ -20,7 +20,6 @@ export interface RecoverableQuorumLease {
   readonly owner: string
   readonly live: boolean
   readonly majorityRemainingMs: number | undefined
-  readonly minHoldRemainingMs: number
   voteOn(member: QuorumMember): HeldLease | null | undefined
   confirmMajority(): Promise<boolean>
   addVote(vote: HeldLease, index: number): void
@@ -151,8 +150,7 @@ export class VoteRecovery {
     if (runtime.closing || runtime.compensations.size > 0 || leaseMs === 0) return undefined
     const config = { clock: runtime.clock, owner: this.#owner, parent: 'background' } as const
     const { renewedTtlMs } = this.#config
-    const minHoldMs = this.#config.lease.minHoldRemainingMs
-    const call = new LockCall(target, { ...SINGLE_ATTEMPT_OPTIONS, leaseMs, renewedTtlMs, minHoldMs }, config)
+    const call = new LockCall(target, { ...SINGLE_ATTEMPT_OPTIONS, leaseMs, renewedTtlMs }, config)
     if (this.#unansweredAttempt !== undefined) call.markUnsure()
     runtime.begin(call)
     this.#delayClose()
@@ -203,7 +201,7 @@ export class VoteRecovery {
     return {
       owner,
       undo: () => {
-        runtime.compensations.acquire(target, owner, storedTtlOf(call, leaseMsOf(runtime, call)))
+        runtime.compensations.acquire(target, owner, leaseMsOf(runtime, call))
       },
     }
   }
