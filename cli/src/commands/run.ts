@@ -7,7 +7,7 @@ import { isInteractive, log } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { enclosingOwners, ParentWatch } from '../running/nesting.js'
 import { monotonicMs } from '../running/protocol.js'
-import { checkStartable } from '../running/startable.js'
+import { findStartError } from '../running/startable.js'
 import {
   supervise,
   wasAskedToEnd,
@@ -51,14 +51,22 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
     throw new Exit(EXIT_CODES.usage, '--attempts and --unavailable-after need --every or --at')
   if (stay === true && minHold === undefined) throw new Exit(EXIT_CODES.usage, '--stay needs --min-hold')
   const { command, settings } = prepareCommand(argv, options)
-  const waitSeconds = unavailableAfter ?? (options.nonblock === true ? 0 : options.wait)
+  const lockWaitSeconds = options.nonblock === true ? 0 : options.wait
+  const waitSeconds = isTick ? unavailableAfter : lockWaitSeconds
   const deadlineMs = monotonicMs() + (waitSeconds ?? Infinity) * SECOND_MS
   const maxHoldMs = options.maxHold === undefined ? undefined : options.maxHold * SECOND_MS
-  const storeOptions = waitSeconds === undefined ? options : { ...options, wait: waitSeconds }
+  const startError = isTick ? findStartError(argv) : undefined
+  const connectsLazily = isTick && startError === undefined
+  const storeOptions = { ...options, connectsLazily, ...(waitSeconds !== undefined && { wait: waitSeconds }) }
   const outcome = await withConnection(storeOptions, settings, (holdfast) =>
     interruptible(async (signal) => {
       if (isTick)
-        return runTick(holdfast, name, { ...options, signal, supervised: { ...command, maxHoldMs } })
+        return runTick(holdfast, name, {
+          ...options,
+          signal,
+          startError,
+          supervised: { ...command, maxHoldMs },
+        })
       const grant = await acquire(holdfast, name, { ...options, signal, deadlineMs })
       const stayUntilMs = monotonicMs() + (minHold ?? 0) * SECOND_MS + STAY_MARGIN_MS
       const commandOutcome = await runCommand(grant, { ...command, maxHoldMs }, signal)
@@ -84,7 +92,8 @@ async function runCommand(
   try {
     signal.throwIfAborted()
     // The shell that starts a command reports a missing interpreter only as the command's own exit code.
-    if (settleMinHold !== undefined) checkStartable([command.file, ...command.args])
+    const startError = settleMinHold && findStartError([command.file, ...command.args])
+    if (startError !== undefined) throw startError
     return await supervise(lease, { ...command, onStart: () => (hasStarted = true) })
   } finally {
     await settleMinHold?.(hasStarted)

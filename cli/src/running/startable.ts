@@ -15,15 +15,15 @@ const SIMPLE_LINE = /^([\w./-]+)(?:[ \t](?:[^;|&\n]|&&|>&)*)?$/
  */
 const SHEBANG = /^#![ \t]*(\/[^ \t\n\0]+)(?:(?<=\/env)[ \t]+(?:(\w[\w.-]*\r?)[ \t\n]|-S[ \t]*(\w[\w.-]*)\s))?/
 
-/** @throws Exit with the shell's code if the program or its interpreter is missing or not executable */
-export function checkStartable([file, ...args]: readonly [string, ...string[]]): void {
+/** Returns an error with the shell's code if the program or its interpreter is missing or not executable */
+export function findStartError([file, ...args]: readonly [string, ...string[]]): Exit | undefined {
   const line = file === '/bin/sh' && args[0] === '-c' ? (args[1] ?? '') : ''
   const program = SIMPLE_LINE.exec(line.replace(LINE_PREFIX, ''))?.[1]
-  const fault =
+  return (
     faultOfFile(file) ??
     faultOfInterpreter(file) ??
     (program === undefined ? undefined : faultInShell(program))
-  if (fault !== undefined) throw fault
+  )
 }
 
 function faultInShell(program: string): Exit | undefined {
