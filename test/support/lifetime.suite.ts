@@ -32,10 +32,10 @@ export function lifetimeTests(url: () => string, objects: readonly string[]): vo
     expect(await run(url(), ['close'])).toEqual(['close'])
   })
 
-  test.concurrent('after close({ finish: true }), a late job records its end and releases, and the process ends', async ({
+  test.concurrent('after close(), a late job records its end and releases, and the process ends', async ({
     expect,
   }) => {
-    expect(await run(url(), ['finish'])).toEqual(['finish'])
+    expect(await run(url(), ['late'])).toEqual(['late'])
     await using holdfast = await connect(url())
     expect(await holdfast.jobs({ pattern: 'late' })).toMatchObject([{ outcome: 'unknown' }])
     expect(await holdfast.lock('late').isLocked()).toBe(false)

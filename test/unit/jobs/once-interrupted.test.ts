@@ -250,7 +250,7 @@ test.for([
   engine.interceptor = (operation, send, delivery) =>
     operation.op === failing ? neverReply(operation, send, delivery) : send()
   const result = trackPromise(run({ at: 1 }))
-  await clock.advance(LEASE_MS)
+  await clock.advance(300_000 + LEASE_MS)
   expect(result.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome })
 })
 
@@ -288,7 +288,7 @@ test('the announcement and the claim share one `unavailableAfter`', async () => 
   const { run, engine } = host()
   engine.interceptor = ({ op }, send) =>
     ['record.replace', 'tick.claim'].includes(op) ? unavailable('not-applied') : send()
-  const result = trackPromise(run({ at: 1 }))
+  const result = trackPromise(run({ at: 1, unavailableAfter: 10_000 }))
   await clock.advance(10_000)
   expect(result.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
 })

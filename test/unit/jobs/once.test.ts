@@ -168,7 +168,7 @@ test('a claim that is never answered has an unknown outcome, runs no job and rel
   }
   const target = { type: 'lock', name: 'x', displayName: 'x' } as const
   const run = trackPromise(runOnce(runtime, target, { options: { at: 1 }, callback: job }))
-  await clock.advance(10_000)
+  await clock.advance(300_000)
   expect(run.error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' })
   expect(await lock().isLocked()).toBe(false)
 })
@@ -192,7 +192,9 @@ test.for(['tick.inspect', 'lock.acquire', 'tick.claim'])(
     expect(await during(8_000, { at: 1 })).toEqual(RAN)
     expect(await during(50_000, { at: 2, unavailableAfter: 60_000 })).toEqual(RAN)
     expect(failures).toEqual([])
-    expect(await during(11_000, { at: 3 })).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
+    expect(await during(11_000, { at: 3, unavailableAfter: 10_000 })).toMatchObject({
+      code: 'HOLDFAST_UNAVAILABLE',
+    })
     expect(events.map(({ outcome }) => outcome)).toEqual(['ran', 'ran', 'failed'])
   },
 )
@@ -213,7 +215,7 @@ test('starts a burst of jobs 100 at a time, but does not let each batch wait out
   const failing = trackPromise(runAll(1))
   await clock.advance(1)
   expect(engine.requests.filter(({ op }) => op === 'tick.inspect')).toHaveLength(100)
-  await clock.advance(20_000)
+  await clock.advance(310_000)
   expect(failing.settled).toBe(true)
   engine.interceptor = (_, send) => send()
   expect(await runAll(2)).toEqual(Array.from({ length: 350 }, () => ({ status: 'fulfilled', value: RAN })))

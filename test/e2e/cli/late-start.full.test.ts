@@ -1,0 +1,51 @@
+/** Tests a scheduled `holdfast run` whose store is down before it connects. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import { startRedis } from '../../support/server.js'
+import { holdfast, startHoldfast } from './shell.js'
+
+const HOURLY = ['run', 'report', '--every', '1h']
+const ECHO = ['-c', 'echo "$HOLDFAST_TICK"']
+const AT = '2025-01-31T03:00:00.000Z'
+
+test('waits for longer than 10 s in silence, unless --unavailable-after is set', async () => {
+  await using server = await startRedis()
+  await server.kill()
+  const argv = ['run', 'report', '--at', AT]
+  const patient = startHoldfast(server.url, ...argv, '-n', ...ECHO)
+  const limited = await holdfast(server.url, ...argv, '--unavailable-after', '10', ...ECHO)
+  expect(limited).toMatchObject({ code: 69, err: expect.stringContaining('ECONNREFUSED') as string })
+  await sleep(5_000)
+  await server.start()
+  expect(await patient.ended).toMatchObject({ code: 0, out: `${AT}\n`, err: '' })
+})
+
+test('keeps the tick of its start, and says with -v why it waits', async () => {
+  await using server = await startRedis()
+  await server.kill()
+  const run = startHoldfast(server.url, 'run', 'report', '--every', '1', '-v', ...ECHO)
+  await run.waitForOutput('ECONNREFUSED')
+  const restartedAtMs = Date.now()
+  await server.start()
+  const { code, out } = await run.ended
+  expect(code).toBe(0)
+  expect(Date.parse(out.trim())).toBeLessThan(restartedAtMs - 1_000)
+})
+
+test('a signal ends the wait', async () => {
+  await using server = await startRedis()
+  await server.kill()
+  const run = startHoldfast(server.url, ...HOURLY, '-v', ...ECHO)
+  await run.waitForOutput('Still trying')
+  run.kill('SIGTERM')
+  expect(await run.ended).toMatchObject({ code: 143, out: '' })
+})
+
+test('a refused login ends the wait', async () => {
+  await using server = await startRedis()
+  const url = server.url.replace('//', '//nobody:wrong@')
+  expect(await holdfast(url, ...HOURLY, ...ECHO)).toMatchObject({
+    code: 69,
+    err: expect.stringContaining('WRONGPASS') as string,
+  })
+})
