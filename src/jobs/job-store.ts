@@ -22,7 +22,11 @@ export class JobStore {
   readonly #wait: StartWait | undefined
   #hasChanges = false
 
-  constructor(runtime: CallRuntime, job: Target, retryMs = 0, wait?: StartWait) {
+  constructor(
+    runtime: CallRuntime,
+    job: Target,
+    { retryMs = 0, wait }: { readonly retryMs?: number; readonly wait?: StartWait } = {},
+  ) {
     this.runtime = runtime
     this.job = job
     this.retryMs = Math.max(retryMs, runtime.commands.timeoutMs)

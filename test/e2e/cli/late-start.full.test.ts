@@ -49,3 +49,11 @@ test('a refused login ends the wait', async () => {
     err: expect.stringContaining('WRONGPASS') as string,
   })
 })
+
+test('an address that is found invalid only when connecting is a usage error', async () => {
+  await using server = await startRedis()
+  expect(await holdfast(`redis+cluster://127.0.0.1:${server.port}/3`, ...HOURLY, ...ECHO)).toMatchObject({
+    code: 64,
+    err: expect.stringContaining('only database 0') as string,
+  })
+})

@@ -209,6 +209,7 @@ export class VoteRecovery {
 
 const SINGLE_ATTEMPT_OPTIONS = {
   waitTimeMs: 0,
+  minHoldMs: 0,
   signal: undefined,
   within: undefined,
   maxHoldMs: Infinity,
