@@ -45,6 +45,6 @@ test.for(['libsql', 'better-sqlite3'])(
     expect(await holdfast.semaphore('seats').available()).toBe(5)
     expect(await holdfast.jobs()).toMatchObject([{ tick: Date.UTC(2020, 0), outcome: 'succeeded' }])
     expect(await holdfast.lock('fixed').tryAcquire()).toBeNull()
-    expect((await holdfast.fencedLock('renewed').tryAcquire())?.token).toBeGreaterThan(token ?? Infinity)
+    expect((await holdfast.fencedLock('renewed').tryAcquire())?.token).toBeGreaterThan(token)
   },
 )
