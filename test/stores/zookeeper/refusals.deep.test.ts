@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { connect } from '../../../src/index.js'
 import { expectToOutlast, PATIENT } from '../../contract/refusals.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
@@ -38,4 +38,15 @@ test('a login that is refused for a later session is an outage', async () => {
     end: () => moveTo(accepting),
     reason: /AuthFailed/,
   })
+})
+
+test('a connection that breaks during the first SASL request is retried, and not taken for a refusal', async () => {
+  await using server = await startWithPassword('secret')
+  using proxy = await startProxy({ port: server.port, opaque: true })
+  const saslOpcode = 102
+  proxy.dropRequest(({ bytes }) => bytes.readInt32BE(8) === saslOpcode)
+  const options = { ...PATIENT, zookeeper: { login: 'sasl' } } as const
+  await using holdfast = await connect(`zookeeper://ann:secret@127.0.0.1:${proxy.port}/locks`, options)
+  expect(await holdfast.lock('a').using(() => 'done')).toBe('done')
+  expect(proxy.accepted).toBeGreaterThan(1)
 })
