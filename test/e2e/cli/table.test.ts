@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { stripVTControlCharacters } from 'node:util'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { formatTable } from '../../../cli/src/output/table.js'
 import { quoted } from '../../../cli/src/output/text.js'
 import { TS_LOADER } from '../../support/ts-loader.js'
@@ -38,4 +38,11 @@ test('the work of laying out a table grows linearly with its rows', () => {
 
 test('a message quotes only the beginning of a very long argument', () => {
   expect(quoted('x'.repeat(100_000))).toBe(`'${'x'.repeat(200)}… (100000 characters)'`)
+})
+
+test('a table has no escape codes if NO_COLOR is set', () => {
+  vi.stubEnv('FORCE_COLOR', undefined)
+  vi.stubEnv('NO_COLOR', '1')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  expect(formatTable(['NAME', 'TYPE'], [['a', 'lock']])).toBe('NAME  TYPE\na     lock')
 })
