@@ -79,6 +79,8 @@ function createNodeRedis(library: typeof NodeRedis, address: RedisAddress) {
 }
 
 async function openGlide(library: typeof Glide, address: RedisAddress): Promise<OpenClient> {
+  // It would print a NOSCRIPT warning to stdout, where programs report their results.
+  library.Logger.init('off')
   const { hosts, password, database } = address
   const options = {
     addresses: [...hosts],
