@@ -2,7 +2,7 @@ import type { InfoFields, ProbeResult } from '../../../engine/facts.js'
 import { countReplicas } from '../../../engine/replicas.js'
 import { messageOf } from '../../../util/errors.js'
 import type { ClientAdapter } from '../clients/adapter.js'
-import { witnessOf } from '../witnesses/successors.js'
+import { witnessOf } from '../replication/witnesses/successors.js'
 
 const SENTINEL_REASONS = {
   absent: 'the Sentinels refuse SENTINEL MASTER, REPLICAS or SENTINELS, or INFO has no run_id',

@@ -5,8 +5,8 @@ import {
   parseClusterNodes,
   ClusterWitness,
   type ClusterNode,
-} from '../../../../../src/stores/redis/witnesses/cluster.js'
-import { AdapterError, type ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.js'
+} from '../../../../../../src/stores/redis/replication/witnesses/cluster.js'
+import { AdapterError, type ClientAdapter } from '../../../../../../src/stores/redis/clients/adapter.js'
 import { readingOf, RECORDINGS, type Scene } from './recordings.js'
 
 const nodesOf = ({ replies: [reply = ''] }: Scene) => parseClusterNodes(reply)

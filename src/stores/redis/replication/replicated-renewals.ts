@@ -1,11 +1,11 @@
-import { abandonedError, EngineError } from '../../engine/engine.js'
-import type { RenewReply, WrongTypeReply } from '../../engine/operations.js'
-import type { AckRequirement, ReplicatedReply, Script } from './clients/adapter.js'
-import type { ScriptRunner } from './handlers/script-runner.js'
+import { abandonedError, EngineError } from '../../../engine/engine.js'
+import type { RenewReply, WrongTypeReply } from '../../../engine/operations.js'
+import type { AckRequirement, ReplicatedReply, Script } from '../clients/adapter.js'
+import type { ScriptRunner } from '../handlers/script-runner.js'
 import type { GrantRequest } from './replicated-grants.js'
-import type { ReplicaTracker } from './replication.js'
-import { LuaScript } from './script.js'
-import { ScriptSender, type ScriptRouter } from './script-sender.js'
+import type { ReplicaTracker } from './replica-tracker.js'
+import { LuaScript } from '../script.js'
+import { ScriptSender, type ScriptRouter } from '../script-sender.js'
 
 /** A reply that fewer replicas have confirmed than were required. */
 interface Shortfall extends ReplicatedReply {

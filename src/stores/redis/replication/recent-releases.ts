@@ -1,6 +1,6 @@
-import type { AcquireOperation } from '../../engine/grants.js'
-import type { Operation } from '../../engine/operations.js'
-import type { Clock } from '../../util/clock.js'
+import type { AcquireOperation } from '../../../engine/grants.js'
+import type { Operation } from '../../../engine/operations.js'
+import type { Clock } from '../../../util/clock.js'
 
 /** Well above the 10 s for which Sentinels let a replaced primary accept writes. */
 const MAX_AGE_MS = 60_000

@@ -1,12 +1,12 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import type { ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.js'
+import type { ClientAdapter } from '../../../../../../src/stores/redis/clients/adapter.js'
 import {
   AddressRule,
   judgeAddress,
   type AddressHistory,
-} from '../../../../../src/stores/redis/witnesses/address.js'
-import { countJoining } from '../../../../../src/stores/redis/witnesses/witness.js'
+} from '../../../../../../src/stores/redis/replication/witnesses/address.js'
+import { countJoining } from '../../../../../../src/stores/redis/replication/witnesses/witness.js'
 import { readingOf, RECORDINGS, type Scene } from './recordings.js'
 
 function judge(

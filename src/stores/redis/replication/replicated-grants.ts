@@ -1,11 +1,11 @@
-import { isError } from '../../util/errors.js'
-import { EngineError, abandonedError, asUnknown, type Delivery } from '../../engine/engine.js'
-import { isGranted } from '../../engine/grants.js'
-import type { WrongTypeReply } from '../../engine/operations.js'
-import type { ClientAdapter, AckRequirement, ScriptCall, ReplicatedReply } from './clients/adapter.js'
-import { translateError } from './errors.js'
-import type { ReplicaTracker } from './replication.js'
-import type { ScriptDefinition } from './script.js'
+import { isError } from '../../../util/errors.js'
+import { EngineError, abandonedError, asUnknown, type Delivery } from '../../../engine/engine.js'
+import { isGranted } from '../../../engine/grants.js'
+import type { WrongTypeReply } from '../../../engine/operations.js'
+import type { ClientAdapter, AckRequirement, ScriptCall, ReplicatedReply } from '../clients/adapter.js'
+import { translateError } from '../errors.js'
+import type { ReplicaTracker } from './replica-tracker.js'
+import type { ScriptDefinition } from '../script.js'
 
 interface ReplicatedGrantsDependencies {
   readonly adapter: ClientAdapter

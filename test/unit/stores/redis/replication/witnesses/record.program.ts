@@ -1,14 +1,14 @@
 /**
  * Records what real servers reply in each scene that the witnesses must judge.
- * Usage: HOLDFAST_REDIS_SERVER=PATH npx tsx test/unit/stores/redis/witnesses/record.program.ts NAME
+ * Usage: HOLDFAST_REDIS_SERVER=PATH npx tsx test/unit/stores/redis/replication/witnesses/record.program.ts NAME
  */
 import { writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { startCluster } from '../../../../support/cluster.js'
-import { eventuallySlow } from '../../../../support/eventually.js'
-import { startReplicas, writeThrough } from '../../../../support/replicas.js'
-import { PRIMARY_NAME, startSentinelGroup } from '../../../../support/sentinel.js'
-import type { RedisServer } from '../../../../support/server.js'
+import { startCluster } from '../../../../../support/cluster.js'
+import { eventuallySlow } from '../../../../../support/eventually.js'
+import { startReplicas, writeThrough } from '../../../../../support/replicas.js'
+import { PRIMARY_NAME, startSentinelGroup } from '../../../../../support/sentinel.js'
+import type { RedisServer } from '../../../../../support/server.js'
 import type { Recording, Scene } from './recordings.js'
 
 /** Longer than every margin of the witnesses. */

@@ -1,15 +1,15 @@
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import type { InfoFields } from '../../../../../src/engine/facts.js'
+import type { InfoFields } from '../../../../../../src/engine/facts.js'
 import {
   parseSentinelView,
   type SentinelView,
-} from '../../../../../src/stores/redis/witnesses/sentinel-link.js'
+} from '../../../../../../src/stores/redis/replication/witnesses/sentinel-link.js'
 import {
   haveSameAuthor,
   isReplaced,
   judgeSentinels,
-} from '../../../../../src/stores/redis/witnesses/sentinels.js'
+} from '../../../../../../src/stores/redis/replication/witnesses/sentinels.js'
 import { readingOf, RECORDINGS, viewOf, type Scene } from './recordings.js'
 
 const changed = (fields: InfoFields | undefined, changes: Record<string, string>): InfoFields =>

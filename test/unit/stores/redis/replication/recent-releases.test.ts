@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import type { Operation } from '../../../../src/engine/operations.js'
-import { RecentReleases } from '../../../../src/stores/redis/recent-releases.js'
-import { ManualClock } from '../../../../src/util/clock.js'
+import type { Operation } from '../../../../../src/engine/operations.js'
+import { RecentReleases } from '../../../../../src/stores/redis/replication/recent-releases.js'
+import { ManualClock } from '../../../../../src/util/clock.js'
 
 function setUp() {
   const clock = new ManualClock()

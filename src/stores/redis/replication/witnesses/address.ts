@@ -2,16 +2,16 @@
  * The rule for one address, which applies wherever there is no other witness. Nobody can write off a replica here. But
  * whoever promotes one also moves the address, so a new connection shows whether that has happened.
  */
-import type { InfoFields } from '../../../engine/facts.js'
-import { majorityAcks, type ReplicaCounts } from '../../../engine/replicas.js'
-import { systemClock } from '../../../util/clock.js'
-import { Connector, whenReady, type Open } from '../../../util/connector.js'
-import { isError } from '../../../util/errors.js'
-import { withTimeout } from '../../../util/timeouts.js'
-import { AdapterError, type ClientAdapter } from '../clients/adapter.js'
-import { replyCode } from '../clients/errors.js'
-import { normalise, parseInfoFields } from '../clients/replies.js'
-import { isRefusal } from '../clients/shared/connecting.js'
+import type { InfoFields } from '../../../../engine/facts.js'
+import { majorityAcks, type ReplicaCounts } from '../../../../engine/replicas.js'
+import { systemClock } from '../../../../util/clock.js'
+import { Connector, whenReady, type Open } from '../../../../util/connector.js'
+import { isError } from '../../../../util/errors.js'
+import { withTimeout } from '../../../../util/timeouts.js'
+import { AdapterError, type ClientAdapter } from '../../clients/adapter.js'
+import { replyCode } from '../../clients/errors.js'
+import { normalise, parseInfoFields } from '../../clients/replies.js'
+import { isRefusal } from '../../clients/shared/connecting.js'
 
 /** How long a check of the address is trusted. */
 const ADDRESS_TTL_MS = 4_000

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Restarts } from '../../../../src/stores/redis/restarts.js'
+import { Restarts } from '../../../../../src/stores/redis/lost-locks/restarts.js'
 
 /** A reading at the second `at` of a server that started at the second `started`, which also serves as its id. */
 type Sighting = readonly [primary: string, started: number, at: number]
@@ -9,7 +9,10 @@ function after(...sightings: readonly Sighting[]): Restarts {
   for (const [primary, started, at] of sightings) {
     const fields = { run_id: started, server_time_usec: at * 1e6, uptime_in_seconds: at - started }
     const info = new Map(Object.entries(fields).map(([name, value]) => [name, String(value)]))
-    restarts.record({ primary, key: '', info, refusal: undefined, generation: 0, freshUntilMs: 0 }, at * 1_000)
+    restarts.record(
+      { primary, key: '', info, refusal: undefined, generation: 0, freshUntilMs: 0 },
+      at * 1_000,
+    )
   }
   return restarts
 }

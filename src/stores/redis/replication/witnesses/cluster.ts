@@ -1,6 +1,6 @@
 /** The witness in a cluster: the other primaries, as `CLUSTER NODES` on this one reports them. */
-import { AdapterError, type ClientAdapter } from '../clients/adapter.js'
-import { withReplyTimeout } from '../errors.js'
+import { AdapterError, type ClientAdapter } from '../../clients/adapter.js'
+import { withReplyTimeout } from '../../errors.js'
 import { peersToBlockElection, SILENCE_MARGIN_MS } from './witness.js'
 import type { Question, Testimony, Witness } from './witness.js'
 

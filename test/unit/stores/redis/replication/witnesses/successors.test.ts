@@ -1,8 +1,11 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { AdapterError, type ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.js'
-import { SentinelLink, type SentinelView } from '../../../../../src/stores/redis/witnesses/sentinel-link.js'
-import { Successors } from '../../../../../src/stores/redis/witnesses/successors.js'
-import { systemClock } from '../../../../../src/util/clock.js'
+import { AdapterError, type ClientAdapter } from '../../../../../../src/stores/redis/clients/adapter.js'
+import {
+  SentinelLink,
+  type SentinelView,
+} from '../../../../../../src/stores/redis/replication/witnesses/sentinel-link.js'
+import { Successors } from '../../../../../../src/stores/redis/replication/witnesses/successors.js'
+import { systemClock } from '../../../../../../src/util/clock.js'
 import { readingOf, RECORDINGS, viewOf, type Scene } from './recordings.js'
 
 afterEach(() => void vi.restoreAllMocks())

@@ -1,10 +1,10 @@
-import { newDelivery, recordNoEffect, type Delivery } from '../../engine/delivery.js'
-import { EngineError } from '../../engine/engine.js'
-import type { Operation } from '../../engine/operations.js'
-import { replyCode } from './clients/errors.js'
-import type { ScriptRunner } from './handlers/script-runner.js'
-import type { ReplicaTracker } from './replication.js'
-import { ScriptSender, type ScriptRouter } from './script-sender.js'
+import { newDelivery, recordNoEffect, type Delivery } from '../../../engine/delivery.js'
+import { EngineError } from '../../../engine/engine.js'
+import type { Operation } from '../../../engine/operations.js'
+import { replyCode } from '../clients/errors.js'
+import type { ScriptRunner } from '../handlers/script-runner.js'
+import type { ReplicaTracker } from './replica-tracker.js'
+import { ScriptSender, type ScriptRouter } from '../script-sender.js'
 
 interface SwitchoverOptions {
   readonly clientRunner: ScriptRunner
