@@ -10,12 +10,12 @@ const SENTINEL_REASONS = {
 } as const
 const CLUSTER_REASON = 'the cluster has a single shard, or refuses CLUSTER NODES'
 
-/** Asks the witness of the primary that serves `name` how many replicas could take over. Never rejects. */
+/** Checks that the witness of the primary that serves `name` can be asked. Never rejects. */
 export async function probeWitness(
   adapter: ClientAdapter,
   info: InfoFields,
   { name = '', timeoutMs }: { readonly name: string | undefined; readonly timeoutMs: number },
-): Promise<ProbeResult<number> | undefined> {
+): Promise<ProbeResult<true> | undefined> {
   const witness = witnessOf(adapter, timeoutMs, () => undefined)
   if (witness === undefined) return undefined
   const { inSync, prompt } = countReplicas(info)
@@ -28,7 +28,7 @@ export async function probeWitness(
       known: inSync,
       hasJustLostReplica: false,
     })
-    if (typeof answer !== 'string') return { value: answer.promotable }
+    if (typeof answer !== 'string') return { value: true }
     return { why: adapter.cluster ? CLUSTER_REASON : SENTINEL_REASONS[answer] }
   } catch (error) {
     return { why: messageOf(error) }

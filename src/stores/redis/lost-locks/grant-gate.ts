@@ -11,6 +11,9 @@ import type { Reading, ServerState } from '../server-state.js'
 const RESTART_OBSTACLE =
   'the server has just restarted, and grants wait until holders have checked their locks'
 
+/** How long after an eviction more of them are expected. */
+const EVICTION_MEMORY_MS = 30_000
+
 const ignore = (): void => undefined
 
 /** Withholds new locks while a server may have dropped held ones, and their holders cannot know that yet. */
@@ -22,12 +25,30 @@ export class GrantGate {
   readonly #meters = new Map<string, EvictionMeter>()
   /** The primaries that may be evicting locks. */
   readonly #verdicts = new Map<string, Exclude<EvictionVerdict, 'safe'>>()
+  #evictedAtMs = -Infinity
 
   constructor(state: ServerState, clock: Clock, engine: Pick<Engine, 'execute'>) {
     this.#state = state
     this.#clock = clock
     this.#engine = engine
     state.onReading((reading) => this.#record(reading))
+  }
+
+  /** Whether a server has lately evicted any key. Where all other keys are in use, an idle lock is the next. */
+  get hasSeenEvictions(): boolean {
+    return this.#clock.now() < this.#evictedAtMs + EVICTION_MEMORY_MS
+  }
+
+  /** Renews the reading of an operation's server in the background, if it is outdated. */
+  watch(operation: Operation): void {
+    const name = 'holds' in operation ? operation.holds[0]?.name : undefined
+    if (name !== undefined) this.#refresh(name, this.#clock.now())
+  }
+
+  /** Takes a reading, so that the pause after a restart runs out while the instance is idle. */
+  recordReconnection(): void {
+    this.#restarts.recordReconnection(this.#clock.now())
+    this.#refresh('', this.#clock.now())
   }
 
   /** Whether an acquire must go through {@link runIfRecovered}, because its server was last seen evicting locks. */
@@ -56,8 +77,7 @@ export class GrantGate {
   ): Promise<ReplyOf<O>> {
     const sentAtMs = this.#clock.now()
     const names = namesOf(operation)
-    for (const name of names)
-      if (this.#state.current(name, sentAtMs) === undefined) this.#state.read(name).catch(ignore)
+    for (const name of names) this.#refresh(name, sentAtMs)
     return pendingReply.then((reply) => {
       if (!isGranted(reply) || this.#isOpen(names, sentAtMs)) return reply
       return this.#holdBack(names, sentAtMs, delivery)
@@ -77,6 +97,10 @@ export class GrantGate {
     const reply = await this.#engine.execute(operation, delivery)
     recordConfirmingSend(delivery, sentAtMs)
     return reply
+  }
+
+  #refresh(name: string, nowMs: number): void {
+    if (this.#state.current(name, nowMs) === undefined) this.#state.read(name).catch(ignore)
   }
 
   #isOpen(names: readonly string[], sentAtMs: number): boolean {
@@ -129,6 +153,7 @@ export class GrantGate {
     this.#restarts.record(reading, nowMs)
     const meter = this.#meters.getOrInsertComputed(primary, () => new EvictionMeter())
     const verdict = meter.judge(info, nowMs)
+    this.#evictedAtMs = Math.max(this.#evictedAtMs, meter.evictedAtMs)
     if (verdict === 'safe') this.#verdicts.delete(primary)
     else this.#verdicts.set(primary, verdict)
   }

@@ -1,3 +1,4 @@
+import { EngineError } from '../../../engine/engine.js'
 import type { AcquireOperation } from '../../../engine/grants.js'
 import type { Operation } from '../../../engine/operations.js'
 import type { Clock } from '../../../util/clock.js'
@@ -6,14 +7,21 @@ import type { Clock } from '../../../util/clock.js'
 const MAX_AGE_MS = 60_000
 /** A replaced primary grants nothing, so the releases that it has swallowed are the latest ones. */
 const MAX_RELEASES = 1_000
+/** A release counts once for this many locks or permits, which bounds the memory. */
+const MEMBERS_PER_RELEASE = 25
 
-type Release = Extract<Operation, { readonly op: `${string}.release` | 'semaphore.end' }>
+export type Release = Extract<
+  Operation,
+  { readonly op: `${string}.release${string}` | 'semaphore.end' | 'fair.abandon' }
+>
+
+export type HandOff = Extract<Operation, { readonly op: `${string}.pass` }>
 
 interface SentRelease {
   readonly operation: Release
   readonly sentAtMs: number
-  /** False until it is answered, because a repeat could overtake it and make its lease look stolen. Also false during a repeat. */
-  canRepeat: boolean
+  /** It is not repeated before its answer, because a repeat could overtake it and make its lease look stolen. */
+  state: 'unanswered' | 'answered' | 'repeating'
 }
 
 /**
@@ -25,29 +33,33 @@ export class RecentReleases {
   readonly #send: (operation: Release) => Promise<unknown>
   /** Oldest first. */
   readonly #releases = new Map<string, SentRelease>()
+  #weight = 0
 
   constructor(clock: Clock, send: (operation: Release) => Promise<unknown>) {
     this.#clock = clock
     this.#send = send
   }
 
-  /** Remembers an operation that has just been sent, if it is a release. */
-  record(operation: Operation, pendingReply: Promise<unknown>): void {
-    if (!isRelease(operation)) return
-    const key = keyOf(operation)
-    const release = this.#releases.getOrInsertComputed(key, () => ({
-      operation,
-      sentAtMs: this.#clock.now(),
-      canRepeat: false,
-    }))
-    for (const oldestKey of this.#releases.keys()) {
-      if (this.#releases.size <= MAX_RELEASES) break
-      this.#releases.delete(oldestKey)
+  /** Sends a release with `send`, and remembers it. `isOriginal` is false for a repeat, which usually finds no holder. */
+  send<R extends object>(operation: Release, send: (isOriginal: boolean) => Promise<R>): Promise<R> {
+    const release = this.#remember(operation)
+    const pendingReply = send(release.state !== 'repeating')
+    const onReply = (reply: R): void => {
+      // A release by id that has freed nothing may have been refused, and its caller then still counts on the permits.
+      const wasRefused = release.state === 'unanswered' && 'outcome' in reply && reply.outcome === 'none'
+      if (!wasRefused) release.state = 'answered'
     }
-    pendingReply.then(
-      () => (release.canRepeat = true),
-      () => undefined,
-    )
+    pendingReply.then(onReply, () => undefined)
+    return pendingReply
+  }
+
+  /** Passes on a hand-off's reply. A replica that has missed it still has the previous owner, and may be promoted. */
+  followHandOff<R>({ name, owner }: HandOff, pendingReply: Promise<R>): Promise<R> {
+    pendingReply.catch((error: unknown) => {
+      if (error instanceof EngineError && error.shortfall !== undefined)
+        this.#repeat(this.#remember({ op: 'lock.release', name, owner, keepMs: 0, tombstoneMs: 0 }))
+    })
+    return pendingReply
   }
 
   /** Whether a repeat could free what this acquire takes. A red lock asks for a lost vote under the same owner again. */
@@ -62,21 +74,39 @@ export class RecentReleases {
 
   /** The releases stay on record, because the client may have reconnected to the old primary. */
   readonly repeat = (): void => {
-    for (const release of this.#releases.values()) {
-      const ageMs = this.#clock.now() - release.sentAtMs
-      if (!release.canRepeat || ageMs > MAX_AGE_MS) continue
-      release.canRepeat = false
-      this.#send(repeatOf(release.operation, ageMs)).catch(() => (release.canRepeat = true))
+    for (const release of this.#releases.values()) if (release.state === 'answered') this.#repeat(release)
+  }
+
+  #repeat(release: SentRelease): void {
+    const ageMs = this.#clock.now() - release.sentAtMs
+    if (ageMs > MAX_AGE_MS) return
+    release.state = 'repeating'
+    this.#send(repeatOf(release.operation, ageMs)).catch(() => (release.state = 'answered'))
+  }
+
+  #remember(operation: Release): SentRelease {
+    const nowMs = this.#clock.now()
+    const release = this.#releases.getOrInsertComputed(keyOf(operation), () => {
+      this.#weight += weightOf(operation)
+      return { operation, sentAtMs: nowMs, state: 'unanswered' }
+    })
+    for (const [key, oldest] of this.#releases) {
+      if (this.#weight <= MAX_RELEASES && nowMs - oldest.sentAtMs <= MAX_AGE_MS) break
+      this.#releases.delete(key)
+      this.#weight -= weightOf(oldest.operation)
     }
+    return release
   }
 }
 
-function isRelease(operation: Operation): operation is Release {
-  return operation.op.endsWith('.release') || operation.op === 'semaphore.end'
+function weightOf(operation: Release): number {
+  const members = 'names' in operation ? operation.names : 'ids' in operation ? operation.ids : undefined
+  return Math.ceil((members?.length ?? 1) / MEMBERS_PER_RELEASE)
 }
 
 function keyOf(operation: Release | Extract<AcquireOperation, { readonly owner: string }>): string {
   if (operation.op === 'semaphore.end') return operation.request
+  if (operation.op === 'permits.releaseByIds') return `${operation.ids.join()} ${operation.name}`
   // A writer shares its owner with its first read lease.
   const mode = operation.op.startsWith('read.') ? 'read' : ''
   return `${mode} ${operation.owner} ${'name' in operation ? operation.name : String(operation.names[0])}`
@@ -85,6 +115,7 @@ function keyOf(operation: Release | Extract<AcquireOperation, { readonly owner: 
 function repeatOf(operation: Release, ageMs: number): Release {
   // Return only the permits that the server has on record, because it may have lost the acquire too.
   if (operation.op === 'semaphore.end') return { ...operation, permits: 0 }
+  if (operation.op === 'permits.releaseByIds') return { ...operation, all: false }
   return 'keepMs' in operation
     ? { ...operation, keepMs: Math.max(0, Math.ceil(operation.keepMs - ageMs)) }
     : operation

@@ -1,10 +1,16 @@
 import type { Clock } from '../../../util/clock.js'
 import { warn } from '../../../diagnostics.js'
-import { EngineError, newDelivery } from '../../../engine/engine.js'
+import { newDelivery } from '../../../engine/engine.js'
 import type { InfoFields } from '../../../engine/facts.js'
-import { hidesReplicas, listedReplicas, majorityAcks } from '../../../engine/replicas.js'
+import {
+  countReplicas,
+  hidesReplicas,
+  listedReplicas,
+  majorityAcks,
+  replicaAddresses,
+} from '../../../engine/replicas.js'
 import type { ResolvedReplication } from '../../../options/replication-options.js'
-import { messageOf } from '../../../util/errors.js'
+import { RENEWAL_STEP, waitAtMost } from '../../../util/timeouts.js'
 import { AdapterError, passThroughRun, type ClientAdapter, type AckRequirement } from '../clients/adapter.js'
 import { LuaScript } from '../script.js'
 import type { ServerState } from '../server-state.js'
@@ -16,12 +22,15 @@ interface ReplicaCount {
   readonly freshUntilMs: number
 }
 
+/** How long a failure waits for the reading that names its cause. */
+const EXPLANATION_MS = 250
+
 const NO_OP_SCRIPT = new LuaScript('server/no-op', 'return 1')
 
 const SERVER_IS_REPLICA_MESSAGE =
   'The server is a replica (READONLY): locks cannot be acquired until the client is connected to the primary'
 
-/** Tracks how many replicas each primary has, and derives how many must acknowledge a grant or a renewal. */
+/** Tracks how many replicas each primary has, and derives how many must acknowledge a write. */
 export class ReplicaTracker {
   readonly config: ResolvedReplication
   readonly #adapter: ClientAdapter
@@ -30,6 +39,9 @@ export class ReplicaTracker {
   readonly #commandTimeoutMs: number
   readonly #replicaCounts = new Map<string, ReplicaCount>()
   readonly #successors = new Map<string, Successors>()
+  /** Each primary's replicas when it last had enough, because it no longer lists those that it has lost. */
+  readonly #lastReplicas = new Map<string, readonly string[]>()
+  readonly #silences = new Map<string, string | undefined>()
   readonly #pendingRefreshes = new Map<string, Promise<void>>()
   /**
    * True if the client's server may have been demoted to a replica. While this flag is set, an acquire that
@@ -73,42 +85,37 @@ export class ReplicaTracker {
    * `'unknown'` if {@link refresh} must be called first.
    */
   requirementFor(key: string): AckRequirement | undefined | 'unknown' {
-    const requirement = this.#requirementByCount(key)
+    const { acks } = this.config
+    const count =
+      typeof acks === 'number' ? acks : this.#replicaCounts.get(this.#adapter.primaryOf(key))?.acks
+    const requirement = count === undefined ? 'unknown' : this.toRequirement(count)
     // If the server may be a replica, return 'unknown' so that the caller checks its role. An acquire that
     // needs no acknowledgements can skip that check: it uses the client's connection, where a replica would
     // reject it.
     return this.#mayBeReplica && requirement !== undefined ? 'unknown' : requirement
   }
 
-  /** Returns the acknowledgements that a renewal requires, by a current count. Rejects only with `EngineError`. */
-  async renewalRequirementFor(key: string): Promise<AckRequirement | undefined> {
-    const isCurrent = typeof this.config.acks === 'number' || !this.isStale(key)
-    let requirement = isCurrent ? this.#requirementByCount(key) : 'unknown'
-    try {
-      // A concurrent call can discard the count before this one has read it.
-      while (requirement === 'unknown') {
-        await this.refresh(key)
-        requirement = this.#requirementByCount(key)
-      }
-      return requirement
-    } catch (cause) {
-      // The dedicated connection finds the new primary, which has at least the client's server as a replica.
-      if (isReplicaError(cause)) return this.toRequirement(1)
-      const kind = cause instanceof AdapterError && cause.kind === 'refused' ? 'refused' : 'unavailable'
-      throw new EngineError(messageOf(cause), { kind, outcome: 'unknown', cause })
-    }
+  /** Names the servers that keep writes on this key from being confirmed, if any are known. */
+  silenceAt(key: string): string | undefined {
+    return this.#silences.get(this.#adapter.primaryOf(key))
+  }
+
+  recordConfirmation(key: string): void {
+    if (this.#silences.size > 0) this.#silences.delete(this.#adapter.primaryOf(key))
+  }
+
+  /** Finds out which servers are to blame that only `acks` replicas have confirmed a write. Never rejects. */
+  async explain(key: string, acks: number): Promise<string | undefined> {
+    const recorded = this.#state
+      .read(key)
+      .then(({ primary, info }) => this.#recordSilence(primary, info, acks))
+    await waitAtMost(EXPLANATION_MS, recorded, RENEWAL_STEP)
+    return this.silenceAt(key)
   }
 
   /** Whether a write counts as acknowledged although WAIT failed. By default, servers that forbid WAIT must work. */
   excuses(waitError: AdapterError | undefined): boolean {
     return waitError?.kind === 'refused' && this.config.acks === undefined
-  }
-
-  #requirementByCount(key: string): AckRequirement | undefined | 'unknown' {
-    const { acks } = this.config
-    if (typeof acks === 'number') return this.toRequirement(acks)
-    const count = this.#replicaCounts.get(this.#adapter.primaryOf(key))
-    return count === undefined ? 'unknown' : this.toRequirement(count.acks)
   }
 
   /**
@@ -184,7 +191,26 @@ export class ReplicaTracker {
     if (needsReplicaCount && hidesReplicas(info)) this.#warnOfHiddenReplicas()
     const acks = await this.#requiredAcks(key, primary, info)
     this.#mayBeReplica = false
+    const { prompt } = countReplicas(info)
+    if (prompt < acks) this.#recordSilence(primary, info, prompt)
+    else this.#lastReplicas.set(primary, replicaAddresses(info))
     this.#replicaCounts.set(primary, { acks, freshUntilMs })
+  }
+
+  /** WAIT does not say who confirmed, but those are the `acks` replicas that are furthest ahead. */
+  #recordSilence(primary: string, info: InfoFields, acks: number): void {
+    const listed = replicaAddresses(info)
+    const witness = this.#successors.get(primary)?.silent
+    const replicas = new Set([
+      ...listed,
+      ...(this.#lastReplicas.get(primary) ?? []),
+      ...(witness?.replicas ?? []),
+    ])
+    const names = [
+      ...[...replicas].slice(Math.min(acks, listed.length)).map((address) => `replica ${address}`),
+      ...(witness?.sentinels ?? []).map((address) => `Sentinel ${address}`),
+    ]
+    this.#silences.set(primary, names.length === 0 ? undefined : `silent or behind: ${names.join(', ')}`)
   }
 
   /** A cluster's client learns of a failover from MOVED, which INFO never gets. */
@@ -227,6 +253,7 @@ export class ReplicaTracker {
   }
 }
 
-function isReplicaError(error: unknown): boolean {
+/** Whether a count failed because the client's server is a replica. */
+export function isReplicaError(error: unknown): boolean {
   return error instanceof AdapterError && error.message === SERVER_IS_REPLICA_MESSAGE
 }

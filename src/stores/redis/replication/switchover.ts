@@ -1,6 +1,5 @@
 import { newDelivery, recordNoEffect, type Delivery } from '../../../engine/delivery.js'
 import { EngineError } from '../../../engine/engine.js'
-import type { Operation } from '../../../engine/operations.js'
 import { replyCode } from '../clients/errors.js'
 import type { ScriptRunner } from '../handlers/script-runner.js'
 import type { ReplicaTracker } from './replica-tracker.js'
@@ -29,9 +28,8 @@ const NOT_FOUND_OUTCOMES: ReadonlySet<unknown> = new Set(['gone', 'taken', 'lost
  * Resends lock operations to the new primary after a switchover, while the user's client is still connected
  * to the old primary.
  *
- * Acquires that wait for replicas use Holdfast's dedicated connection, which may already lead to the new
- * primary. Without this fallback, those locks could not be renewed or released, and would stay held until
- * they expire.
+ * Confirmed writes use Holdfast's dedicated connection, which may already lead to the new primary. Without this
+ * fallback, their locks could not be checked or released, and would stay held until they expire.
  */
 export class SwitchoverFallback {
   readonly #clientRunner: ScriptRunner
@@ -53,9 +51,13 @@ export class SwitchoverFallback {
 
   /**
    * Runs an operation on the client's connection, and repeats it on the dedicated connection if the first
-   * attempt reached a former primary.
+   * attempt reached a former primary. With `triesBothServers`, it also does so if that finds no holder.
    */
-  async run<R extends object>({ op }: Operation, send: SendOperation<R>, delivery: Delivery): Promise<R> {
+  async run<R extends object>(
+    send: SendOperation<R>,
+    delivery: Delivery,
+    triesBothServers: boolean,
+  ): Promise<R> {
     let reply: R
     try {
       reply = await send(this.#clientRunner, delivery)
@@ -74,7 +76,7 @@ export class SwitchoverFallback {
     // During a switchover, the client's connection and the dedicated connection may lead to different servers
     // that both act as primary. The lock that was not found here may exist on the other server, so send a
     // release there too. Ignore that reply, because it may come from the server that is about to be demoted.
-    if (isRelease(op)) await send(this.#dedicatedRunner, newDelivery()).catch(() => undefined)
+    if (triesBothServers) await send(this.#dedicatedRunner, newDelivery()).catch(() => undefined)
     return reply
   }
 
@@ -91,8 +93,4 @@ function isNotFound(reply: object): boolean {
     Array.isArray(reply.results) &&
     reply.results.some((result) => NOT_FOUND_OUTCOMES.has(result))
   )
-}
-
-function isRelease(op: Operation['op']): boolean {
-  return op.endsWith('.release') || op === 'fair.abandon'
 }

@@ -70,7 +70,7 @@ describe('doctor() on a primary with two replicas', () => {
     expect(codesIn(await none.holdfast.doctor())).toContain('replication-off')
     await using many = await openInstance(IOREDIS_6, servers.primary.port, { replication: { acks: 3 } })
     expect(findingsWithCode(await many.holdfast.doctor(), 'replication-unmet')[0]?.what).toContain(
-      'asks for 3 replicas, and 2',
+      '2 of 3 replicas',
     )
   })
 

@@ -1,13 +1,16 @@
 /** A full server may evict a held lock, and would then grant it again. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
+import { connect, ManualClock } from 'holdfast'
 import { expect, onTestFinished, test } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster } from '../../../support/cluster.js'
+import { eventually } from '../../../support/eventually.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
 import { connectToCluster } from '../cluster/clients.js'
 import { openInstance } from '../doctor/fixture.js'
+import { commandCount } from '../replication/fixture.js'
 import { OBJECTS } from './objects.js'
 
 const TIMEOUT_MS = 60_000
@@ -81,6 +84,35 @@ test(
       const [lease] = await Promise.all([one.holdfast.lock(String(round)).tryAcquire(), write(5), sleep(100)])
       expect(await lease?.release()).toBe('released')
     }
+  },
+  TIMEOUT_MS,
+)
+
+test.each([{}, { leaseTime: 600_000 }])(
+  'a holder with %j that has learnt of a few evictions uses its lock every second',
+  async (options) => {
+    await using server = await startRedis()
+    const write = await cacheOn(server, 1_000)
+    const clock = new ManualClock()
+    await using holdfast = await connect(server.url, { clock, commandTimeout: 30_000, identity: false })
+    await using lease = await holdfast.lock('a').acquire(options)
+    // Without a TTL, the lock is not among the evicted keys.
+    await server.send('PERSIST', 'a')
+    await eventually(async () => {
+      await write(200)
+      return !String(await server.send('INFO', 'stats')).includes('evicted_keys:0')
+    }, 'the server evicts')
+    await server.send('CONFIG', 'SET', 'maxmemory', 0)
+    const advanceUntilUsed = async (ms: number) => {
+      const before = await commandCount(server, 'hexists')
+      await clock.advance(ms)
+      await eventually(async () => (await commandCount(server, 'hexists')) > before, 'the lock is used')
+      // These replies follow those to the renewal and to INFO.
+      for (let round = 0; round < 2; round++) await holdfast.lock('other').isLocked()
+    }
+    await advanceUntilUsed(10_000)
+    for (let second = 0; second < 3; second++) await advanceUntilUsed(1_000)
+    expect(lease.held).toBe(true)
   },
   TIMEOUT_MS,
 )

@@ -1,12 +1,26 @@
 /** A server that restarts without its data has lost every lock, and their holders must hear of it first. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { createHoldfast, type Holdfast, type HoldfastOptions, type WakeupEvent } from 'holdfast'
+import { setTimeout as sleep } from 'node:timers/promises'
+import {
+  connect,
+  createHoldfast,
+  ManualClock,
+  type Holdfast,
+  type HoldfastOptions,
+  type WakeupEvent,
+} from 'holdfast'
+import { Redis } from 'ioredis'
 import { expect, onTestFinished, test } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { CLIENTS, type ClientKind } from '../../../contract/clients.js'
 import type { Endpoint } from '../../../contract/topologies.js'
+import { markHandled, untilSettled } from '../../../faults/support/helpers.js'
 import { startCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
+import { trackPromise } from '../../../support/intercepting-engine.js'
+import { startProxy } from '../../../support/proxy.js'
+import { raw } from '../../../support/raw.js'
+import { startReplicas, waitForReplicas, writeThrough } from '../../../support/replicas.js'
 import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { OBJECTS } from './objects.js'
@@ -112,72 +126,164 @@ test(
   TIMEOUT_MS,
 )
 
-/** Returns an instance that knew the server before it restarted, and has reconnected. */
-async function afterRestart(server: RedisServer, options: HoldfastOptions): Promise<Holdfast> {
-  const holdfast = await join(CLIENTS['ioredis 6'], { kind: 'server', port: server.port }, options)
+/** Returns an instance that knew the server at `port` before `restart`, and has reconnected. Its clock stands still. */
+async function afterRestart(port: number, restart: () => Promise<unknown>, options: HoldfastOptions = {}) {
+  const client = new Redis(port, '127.0.0.1').on('error', () => undefined)
+  const clock = new ManualClock()
+  const holdfast = createHoldfast(client, { clock, commandTimeout: 30_000, identity: false, ...options })
+  onTestFinished(async () => {
+    await untilSettled(clock, holdfast.close({ drain: 0 }))
+    client.disconnect()
+  })
   await holdfast.lock('before').using(() => undefined)
-  await server.restart()
-  await eventually(
-    () =>
-      holdfast
-        .lock('before')
-        .isLocked()
-        .then(
-          () => true,
-          () => false,
-        ),
-    'the client is back',
-  )
-  return holdfast
+  const reconnected = new Promise((resolve) => client.once('ready', resolve))
+  await restart()
+  await reconnected
+  // This reply follows that to the instance's INFO.
+  await client.ping()
+  const settle = async <T>(promise: Promise<T>): Promise<T> => {
+    await untilSettled(clock, promise)
+    return promise
+  }
+  /** Resolves to the call's result, after it has checked that the server's grant of `key` is held back for the pause. */
+  const expectPause = async <T>(call: Promise<T>, server: RedisServer, key = 'a'): Promise<T> => {
+    const state = trackPromise(call)
+    await untilGranted(server, key)
+    await clock.advance(1_500)
+    await sleep(200)
+    expect(state.settled).toBe(false)
+    return settle(call)
+  }
+  return { holdfast, clock, settle, expectPause }
 }
+
+const untilGranted = (server: RedisServer, key: string) =>
+  eventually(async () => String(await server.send('KEYS', `${key}*`)) !== '', 'the server has granted')
 
 test.each([{}, { replication: { acks: 0 } }])(
   'with %j, every object with a lease waits after a restart, and is then granted',
   async (options) => {
     const server = stoppedLast(await startRedis())
-    const holdfast = await afterRestart(server, { ...options, commandTimeout: 30_000 })
-    const startedAtMs = performance.now()
-    const waits = Object.entries(OBJECTS).map(async ([kind, take]) => {
-      expect(await take(holdfast, kind)).not.toBeNull()
-      return performance.now() - startedAtMs < 1_500 ? [kind] : []
-    })
-    expect((await Promise.all(waits)).flat()).toEqual([])
+    const { holdfast, expectPause } = await afterRestart(server.port, () => server.restart(), options)
+    const calls = Object.entries(OBJECTS).map(([kind, take]) => take(holdfast, kind))
+    await expectPause(Promise.race(calls), server, 'permit')
+    expect(await Promise.all(calls)).not.toContain(null)
   },
   TIMEOUT_MS,
 )
 
 test('a call that cannot wait out the pause names the restart, and leaves no lock behind', async () => {
   const server = stoppedLast(await startRedis())
-  const holdfast = await afterRestart(server, {})
-  await expect(holdfast.lock('a').acquire({ waitTime: 700 })).rejects.toThrow(/has just restarted/)
+  const { holdfast, settle } = await afterRestart(server.port, () => server.restart())
+  const call = markHandled(holdfast.lock('a').acquire({ waitTime: 700 }))
+  await untilGranted(server, 'a')
+  await expect(settle(call)).rejects.toThrow(/has just restarted/)
   await eventually(async () => (await server.send('EXISTS', 'a')) === 0, 'the grant is undone')
 })
 
-test('a grant that a second restart erases during the pause is taken again', async () => {
+test('the pause runs out while the instance is idle', async () => {
   const server = stoppedLast(await startRedis())
-  const holdfast = await afterRestart(server, { commandTimeout: 30_000 })
-  const lease = holdfast.lock('a').tryAcquire()
-  await eventually(async () => (await server.send('EXISTS', 'a')) === 1, 'the server has granted')
-  await server.restart()
-  const { owner } = (await lease) ?? {}
-  expect(await server.send('HKEYS', 'a')).toEqual([owner])
+  const { holdfast, clock } = await afterRestart(server.port, () => server.restart())
+  await clock.advance(0)
+  await clock.advance(2_000)
+  expect(await holdfast.lock('a').tryAcquire()).not.toBeNull()
 })
+
+test('grants also pause for an empty server that started before it took over', async () => {
+  const [old, next] = [stoppedLast(await startRedis()), stoppedLast(await startRedis())]
+  await eventually(
+    async () => !/uptime_in_seconds:[01]\r/.test(String(await next.send('INFO'))),
+    'it has run for 2 s',
+  )
+  const address = await startProxy({ port: old.port })
+  onTestFinished(() => address.close())
+  const { holdfast, expectPause } = await afterRestart(address.port, () => {
+    address.retarget(next.port)
+    return old.stop()
+  })
+  expect(await expectPause(holdfast.lock('a').tryAcquire(), next)).not.toBeNull()
+})
+
+test(
+  'the pause applies to a primary whose replica is back before the instance is',
+  async () => {
+    const { primary } = stoppedLast(await startReplicas({ replicas: 1 }))
+    const address = await startProxy({ port: primary.port })
+    onTestFinished(() => address.close())
+    const { holdfast, expectPause } = await afterRestart(address.port, async () => {
+      address.refuse()
+      await primary.restart()
+      await waitForReplicas(primary, 1)
+      await writeThrough(primary, 1, 'SET', 'in sync', 1)
+      await address.accept()
+    })
+    expect(await expectPause(holdfast.lock('a').tryAcquire(), primary)).not.toBeNull()
+  },
+  TIMEOUT_MS,
+)
+
+test(
+  'a grant that a second restart erases during the pause is taken again',
+  async () => {
+    const server = stoppedLast(await startRedis())
+    const { holdfast, settle } = await afterRestart(server.port, () => server.restart())
+    const lease = holdfast.lock('a').tryAcquire()
+    await untilGranted(server, 'a')
+    await server.restart()
+    const { owner } = (await settle(lease)) ?? {}
+    expect(await server.send('HKEYS', 'a')).toEqual([owner])
+  },
+  TIMEOUT_MS,
+)
 
 test('a server that came back as a replica, and was then promoted, grants without a pause', async () => {
   const primary = stoppedLast(await startRedis())
   const server = stoppedLast(await startRedis())
-  const holdfast = await afterRestart(server, { replication: { acks: 0 } })
+  const { holdfast, clock } = await afterRestart(server.port, () => server.restart(), {
+    replication: { acks: 0 },
+  })
   await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', 0)
   await server.send('REPLICAOF', '127.0.0.1', primary.port)
   const isInSync = async () => String(await server.send('INFO')).includes('master_link_status:up')
   await eventually(isInSync, 'the replica is in sync')
   await server.send('REPLICAOF', 'NO', 'ONE')
-  // A pause would outlast this wait.
-  expect((await holdfast.lock('a').acquire({ waitTime: 1_500 })).held).toBe(true)
+  // The last reading is now outdated, and a second of the pause would be left.
+  await clock.advance(1_000)
+  expect((await holdfast.lock('a').acquire()).held).toBe(true)
 })
 
 test('a user who may not run INFO is granted locks after a restart', async () => {
   const server = stoppedLast(await startRedis({ config: ['user default on nopass ~* &* +@all -info'] }))
-  const holdfast = await afterRestart(server, {})
+  const { holdfast } = await afterRestart(server.port, () => server.restart())
   expect(await holdfast.lock('a').tryUsing(() => 'ran')).toMatchObject({ value: 'ran' })
 })
+
+test(
+  'a holder keeps asking a server that loads its data, however long that expects to take',
+  async () => {
+    const server = stoppedLast(await startRedis({ args: ['--enable-debug-command', 'yes'] }))
+    using proxy = await startProxy({ port: server.port })
+    await using holdfast = await connect(proxy.url, RARE_RENEWALS)
+    const { signal } = await holdfast.lock('a').acquire()
+    await server.send('FLUSHALL')
+    await server.send('EVAL', "for i = 1, 2000 do redis.call('set', i, string.rep('x', 2000)) end", 0)
+    await server.send('CONFIG', 'SET', 'key-load-delay', 100_000, 'rdbcompression', 'no')
+    await server.send('CONFIG', 'SET', 'loading-process-events-interval-bytes', 1_024)
+    const admin = await raw(server.port)
+    const reloaded = admin.command('DEBUG', 'RELOAD')
+    await eventually(
+      async () => /loading_eta_seconds:\d{3}/.test(String(await server.send('INFO'))),
+      'it loads',
+    )
+    const countReadyChecks = () => proxy.count(({ name }) => name === 'INFO')
+    const before = countReadyChecks()
+    proxy.cutAll()
+    // By default, ioredis would ask every 10 s.
+    await eventually(() => countReadyChecks() > before + 8, 'the client has asked again and again')
+    await server.send('CONFIG', 'SET', 'key-load-delay', 0)
+    await reloaded
+    await admin[Symbol.asyncDispose]()
+    await eventually(() => signal.aborted, 'the holder knows')
+  },
+  TIMEOUT_MS,
+)

@@ -1,9 +1,10 @@
 /** A primary accepts releases after its replica has been promoted, as during SENTINEL FAILOVER. */
 import { expect, test } from 'vitest'
-import { createHoldfast } from '../../../../src/index.js'
+import { createHoldfast, ManualClock, type HoldfastOptions } from '../../../../src/index.js'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { RedisEngine } from '../../../../src/stores/redis/engine.js'
+import { fencedPass, lockPass } from '../../../../src/stores/redis/scripts.js'
 import { systemClock } from '../../../../src/util/clock.js'
 import { CLIENTS } from '../../../contract/clients.js'
 import { eventually } from '../../../support/eventually.js'
@@ -11,19 +12,22 @@ import { startProxy } from '../../../support/proxy.js'
 import { startReplicas } from '../../../support/replicas.js'
 import type { RedisServer } from '../../../support/server.js'
 
+const PASS_SCRIPTS = [lockPass.script.sha, fencedPass.script.sha]
 /** No lock expires during a test. */
 const LONG_TIMEOUTS = { lockWatchdogTimeout: 600_000, commandTimeout: 20_000, identity: false } as const
 
-async function setUp(library: keyof typeof CLIENTS = 'ioredis 5') {
+async function setUp(library: keyof typeof CLIENTS = 'ioredis 5', options: HoldfastOptions = {}) {
   const servers = await startReplicas({ replicas: 1 })
   const { primary } = servers
   const [successor] = servers.replicas as [RedisServer]
   const address = await startProxy({ port: primary.port })
   const client = await CLIENTS[library].open({ kind: 'server', port: address.port })
-  const holdfast = createHoldfast(client.raw, LONG_TIMEOUTS)
+  const holdfast = createHoldfast(client.raw, { ...LONG_TIMEOUTS, ...options })
   return {
     holdfast,
     client,
+    primary,
+    address,
     successor,
     promote: () => successor.send('REPLICAOF', 'NO', 'ONE'),
     async reconnectTo(server: RedisServer) {
@@ -73,6 +77,63 @@ test.for(['ioredis 5', 'node-redis 6'] as const)(
     expect(await successor.send('EXISTS', 'held', 'minimum')).toBe(2)
   },
 )
+
+test('every member of a multi-lock is freed, also if its release took several commands', async () => {
+  await using setup = await setUp('ioredis 5', { batching: 'off' })
+  const { holdfast, successor } = setup
+  const names = ['a', 'b', 'c']
+  const lease = await holdfast.multiLock(names.map((name) => holdfast.lock(name))).acquire()
+  await setup.promote()
+  await lease.release()
+  await setup.reconnectTo(successor)
+  await eventually(async () => (await successor.send('EXISTS', ...names)) === 0, 'the members are free')
+})
+
+test('a release by id is repeated', async () => {
+  await using setup = await setUp()
+  const { holdfast, successor } = setup
+  const permits = holdfast.permitSemaphore('permits', { permits: 1 })
+  const { ids } = await permits.acquire({ leaseTime: 600_000 })
+  await setup.promote()
+  await permits.releaseAll(ids)
+  await setup.reconnectTo(successor)
+  await eventually(async () => (await successor.send('GET', 'permits')) === '1', 'the permit is free')
+})
+
+test.for(['lock', 'fencedLock'] as const)(
+  'a %s whose hand-off only the old primary got is freed',
+  async (kind) => {
+    // A hand-off must follow its grant closely, so the clock stands still.
+    const clock = new ManualClock()
+    await using setup = await setUp('ioredis 5', { clock, replication: { acks: 1, timeout: 2_000 } })
+    const { holdfast, address, successor } = setup
+    const lock = holdfast[kind]('a')
+    const lease = await lock.acquire()
+    const abort = new AbortController()
+    const waiter = lock.acquire({ leaseTime: 600_000, signal: abort.signal }).catch(() => undefined)
+    await clock.advance(0)
+    await setup.promote()
+    await lease.release()
+    expect(address.count(({ argv }) => PASS_SCRIPTS.includes(argv[1] ?? ''))).toBeGreaterThan(0)
+    abort.abort()
+    await waiter
+    await setup.reconnectTo(successor)
+    await eventually(async () => (await successor.send('EXISTS', 'a')) === 0, 'the lock is free')
+  },
+)
+
+test('a repeat that finds no holder is sent only once', async () => {
+  await using setup = await setUp()
+  const { holdfast, address, primary } = setup
+  await holdfast.lock('once').using(() => undefined)
+  const countScripts = () =>
+    address.count(({ name, argv }) => name.startsWith('EVAL') && argv.includes('once'))
+  const before = countScripts()
+  await setup.reconnectTo(primary)
+  await eventually(() => countScripts() > before, 'the release is repeated')
+  for (let round = 0; round < 3; round++) await holdfast.lock('later').using(() => undefined)
+  expect(countScripts()).toBe(before + 1)
+})
 
 test('a repeated release adds no permit on a server that lacks its acquire', async () => {
   await using setup = await setUp()

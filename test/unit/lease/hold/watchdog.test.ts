@@ -178,6 +178,36 @@ it('fixed leases of any length are checked in one command, which is retried afte
   expect(engine.requests.filter(({ op }) => op === 'lock.renew')).toMatchObject([check, check])
 })
 
+it.each(['a reconnection', 'a sleep'])(
+  'a fixed lease is still checked after %s that it survived',
+  async (event) => {
+    const { clock, lock, engine, store } = runtimeFixture()
+    const { signal } = await lock().acquire({ leaseTime: 600_000 })
+    if (event === 'a sleep') clock.sleepMachine(5_000)
+    else for (const listener of engine.reconnectListeners) listener()
+    await clock.advance(2_000)
+    expect(engine.requests.filter(({ op }) => op === 'lock.renew')).toHaveLength(1)
+    expect(signal.aborted).toBe(false)
+    store.write('x', FREE)
+    await clock.advance(10_000)
+    expect(signal.reason).toMatchObject({ reason: 'stolen' })
+  },
+)
+
+it.each([{}, { leaseTime: 600_000 }])(
+  'a lease with %j is renewed every second while the store evicts idle keys',
+  async (options) => {
+    const { clock, lock, engine } = runtimeFixture()
+    await lock().acquire(options)
+    const renewalsInFiveSeconds = async (evictsIdleKeys: boolean) => {
+      Object.assign(engine, { evictsIdleKeys }).requests.length = 0
+      await clock.advance(5_000)
+      return engine.requests.length
+    }
+    expect([await renewalsInFiveSeconds(true), await renewalsInFiveSeconds(false)]).toEqual([5, 0])
+  },
+)
+
 it('a lease is checked after extend() has ended its renewal', async () => {
   const { clock, lock, store } = runtimeFixture()
   const lease = await lock().acquire()

@@ -3,7 +3,7 @@
  * whoever promotes one also moves the address, so a new connection shows whether that has happened.
  */
 import type { InfoFields } from '../../../../engine/facts.js'
-import { majorityAcks, type ReplicaCounts } from '../../../../engine/replicas.js'
+import { listedReplicas, majorityAcks, type ReplicaCounts } from '../../../../engine/replicas.js'
 import { systemClock } from '../../../../util/clock.js'
 import { Connector, whenReady, type Open } from '../../../../util/connector.js'
 import { isError } from '../../../../util/errors.js'
@@ -12,9 +12,12 @@ import { AdapterError, type ClientAdapter } from '../../clients/adapter.js'
 import { replyCode } from '../../clients/errors.js'
 import { normalise, parseInfoFields } from '../../clients/replies.js'
 import { isRefusal } from '../../clients/shared/connecting.js'
+import { peersToBlockElection } from './witness.js'
 
 /** How long a check of the address is trusted. */
 const ADDRESS_TTL_MS = 4_000
+/** Redis's default `repl-timeout`. Replicas whose links are reset count for as long as silent ones do. */
+const CUT_OFF_MS = 60_000
 
 /** What this process has seen of the server so far. */
 export interface AddressHistory {
@@ -38,8 +41,8 @@ export function judgeAddress(
   counts: ReplicaCounts,
   { hasSeenReplica, joining }: AddressHistory,
 ): AddressVerdict {
-  // The backlog exists for an hour after the last replica has left, but also after a backup.
-  const mayHaveLostReplica = hasSeenReplica !== false && info.get('repl_backlog_active') === '1'
+  // A restart erases the backlog, and not every server reports one. So it stands in only for a history.
+  const mayHaveLostReplica = hasSeenReplica ?? info.get('repl_backlog_active') === '1'
   return {
     replicas: counts.inSync + joining,
     mustCheckAddress: counts.prompt === 0 && mayHaveLostReplica,
@@ -52,6 +55,9 @@ export class AddressRule {
   readonly #timeoutMs: number
   readonly #needsAll: boolean
   #hasSeenReplica: boolean | undefined
+  /** When the server `#serverId` last had each number of prompt replicas. */
+  readonly #promptAtMs = new Map<number, number>()
+  #serverId: string | undefined
   #trustedUntilMs = -Infinity
   /** The `master_replid` that the last check expected. */
   #expectedId: string | undefined
@@ -70,6 +76,7 @@ export class AddressRule {
   /** Rejects with {@link AdapterError} if the server may have been replaced. */
   async requiredAcks(info: InfoFields, counts: ReplicaCounts, joining: number): Promise<number> {
     if (counts.online > 0) this.#hasSeenReplica = true
+    const floor = this.#floorOf(info, counts)
     const history = { hasSeenReplica: this.#hasSeenReplica, joining }
     const { replicas, mustCheckAddress } = judgeAddress(info, counts, history)
     // A cluster's client connects to each node's own address, which never moves.
@@ -78,12 +85,24 @@ export class AddressRule {
       this.#trust()
     }
     this.#hasSeenReplica ??= false
-    return this.#needsAll ? replicas : majorityAcks(replicas)
+    return Math.max(floor, this.#needsAll ? replicas : majorityAcks(replicas))
   }
 
   /** Ends a check that is overdue. */
   close(): void {
     this.#connector.stopOverdue()
+  }
+
+  /** Replicas that have left may elect a successor, unless enough of the last minute's replicas still follow this server. */
+  #floorOf(info: InfoFields, { prompt }: ReplicaCounts): number {
+    const nowMs = systemClock.now()
+    if (info.get('master_replid') !== this.#serverId) this.#promptAtMs.clear()
+    this.#serverId = info.get('master_replid')
+    this.#promptAtMs.set(prompt, nowMs)
+    const recent = [...this.#promptAtMs].filter(([, atMs]) => nowMs < atMs + CUT_OFF_MS)
+    const needed = peersToBlockElection(Math.max(...recent.map(([count]) => count)))
+    const { online, syncing } = listedReplicas(info)
+    return online + syncing.length < needed ? needed : 0
   }
 
   #trust(): void {

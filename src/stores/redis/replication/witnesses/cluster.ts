@@ -2,11 +2,12 @@
 import { AdapterError, type ClientAdapter } from '../../clients/adapter.js'
 import { withReplyTimeout } from '../../errors.js'
 import { peersToBlockElection, SILENCE_MARGIN_MS } from './witness.js'
-import type { Question, Testimony, Witness } from './witness.js'
+import type { Question, SilentServers, Testimony, Witness } from './witness.js'
 
 /** One line of `CLUSTER NODES`. Its times are on the clock of the node that replied. */
 export interface ClusterNode {
   readonly id: string
+  readonly address: string
   readonly isMyself: boolean
   /** Undefined unless the node is a replica. */
   readonly primaryId: string | undefined
@@ -19,16 +20,19 @@ export interface ClusterNode {
 
 /** Parses the reply to `CLUSTER NODES`, and leaves out the lines that describe no node. */
 export function parseClusterNodes(reply: string): readonly ClusterNode[] {
-  const lines = reply.matchAll(/^(\S+) \S+ (\S+) (\S+) (\d+) (\d+) \d+ (\S+)( \d)?/gm)
-  return [...lines].map(([, id = '', flags = '', primaryId, pingAtMs, pongAtMs, link, slots]) => ({
-    id,
-    isMyself: flags.split(',').includes('myself'),
-    primaryId: primaryId === '-' ? undefined : primaryId,
-    pingAtMs: Number(pingAtMs),
-    pongAtMs: Number(pongAtMs),
-    isConnected: link === 'connected',
-    hasSlots: slots !== undefined,
-  }))
+  const lines = reply.matchAll(/^(\S+) ([^\s@]+)\S* (\S+) (\S+) (\d+) (\d+) \d+ (\S+)( \d)?/gm)
+  return [...lines].map(
+    ([, id = '', address = '', flags = '', primaryId, pingAtMs, pongAtMs, link, slots]) => ({
+      id,
+      address,
+      isMyself: flags.split(',').includes('myself'),
+      primaryId: primaryId === '-' ? undefined : primaryId,
+      pingAtMs: Number(pingAtMs),
+      pongAtMs: Number(pongAtMs),
+      isConnected: link === 'connected',
+      hasSlots: slots !== undefined,
+    }),
+  )
 }
 
 /**
@@ -71,6 +75,7 @@ export function showsFreshLoss(nodes: readonly ClusterNode[]): boolean {
 
 /** Asks one primary of a cluster when it last heard from its replicas and from the other primaries. */
 export class ClusterWitness implements Witness {
+  silent: SilentServers | undefined
   readonly #adapter: ClientAdapter
   readonly #timeoutMs: number
   /** Undefined until the first reply. */
@@ -91,6 +96,9 @@ export class ClusterWitness implements Witness {
     if (this.#hasUndatedLoss) this.#lostReplicaAtMs = nowMs
     this.#lostReplicaAtMs ??= showsFreshLoss(nodes) ? nowMs : 0
     this.#hasUndatedLoss = false
+    const myself = nodes.find(({ isMyself }) => isMyself)
+    const silent = nodes.filter(({ primaryId, pingAtMs }) => primaryId === myself?.id && pingAtMs > 0)
+    this.silent = { replicas: silent.map(({ address }) => address) }
     return judgeCluster(nodes, question, this.#lostReplicaAtMs)
   }
 

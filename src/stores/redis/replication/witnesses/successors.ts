@@ -5,7 +5,7 @@ import type { ClientAdapter } from '../../clients/adapter.js'
 import { AddressRule } from './address.js'
 import { ClusterWitness } from './cluster.js'
 import { SentinelWitness } from './sentinels.js'
-import { countJoining, type Testimony, type Witness } from './witness.js'
+import { countJoining, type SilentServers, type Testimony, type Witness } from './witness.js'
 
 /** How long the rule for one address stands in for a witness. The period is long because servers log every refusal. */
 const ABSENCE_TTL_MS = 60_000
@@ -49,6 +49,10 @@ export class Successors {
     return Math.max(counts.prompt + joining, promotable)
   }
 
+  get silent(): SilentServers | undefined {
+    return this.#witness?.silent
+  }
+
   close(): void {
     this.#witness?.close?.()
     this.#addressRule.close()
@@ -67,7 +71,10 @@ export class Successors {
     const known = Math.max(this.#known ?? 0, inSync)
     // A replica may have joined and been cut off while this process did not look.
     const hasKeptWatch = this.#known !== undefined && nowMs <= (previous?.atMs ?? 0) + MAX_IDLE_MS
-    if (hasKeptWatch && prompt === known) return this.#accept({ known, promotable: known }, prompt)
+    if (hasKeptWatch && prompt === known) {
+      this.#witness.silent = undefined
+      return this.#accept({ known, promotable: known }, prompt)
+    }
     const hasJustLostReplica =
       previous !== undefined && (inSync < previous.inSync || online < previous.online)
     const answer = await this.#witness.ask({ key, info, inSync, prompt, known, hasJustLostReplica })

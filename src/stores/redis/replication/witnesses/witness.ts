@@ -38,8 +38,15 @@ export interface Testimony {
   readonly promotable: number
 }
 
+/** The addresses of the servers that were silent when a witness was last asked. */
+export interface SilentServers {
+  readonly replicas: readonly string[]
+  readonly sentinels?: readonly string[]
+}
+
 /** The Sentinels, or the other primaries of a cluster. */
 export interface Witness {
+  silent?: SilentServers | undefined
   /** Resolves to `absent` if there is no such witness or it refuses, and to `silent` if it cannot be reached. */
   ask(question: Question): Promise<Testimony | 'absent' | 'silent'>
   /** Closes the witness's connections. They open again when it is asked. */

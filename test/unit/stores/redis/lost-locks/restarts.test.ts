@@ -2,17 +2,23 @@ import { expect, test } from 'vitest'
 import { Restarts } from '../../../../../src/stores/redis/lost-locks/restarts.js'
 
 /** A reading at the second `at` of a server that started at the second `started`, which also serves as its id. */
-type Sighting = readonly [primary: string, started: number, at: number]
+type Sighting = readonly [primary: string, started: number, at: number, fields?: object]
 
-function after(...sightings: readonly Sighting[]): Restarts {
+const PROMOTED = { total_net_repl_input_bytes: 200 }
+const SERVING = { loading: 0, cluster_enabled: 0 }
+
+function after(...sightings: readonly (Sighting | { readonly reconnectedAt: number })[]): Restarts {
   const restarts = new Restarts()
-  for (const [primary, started, at] of sightings) {
-    const fields = { run_id: started, server_time_usec: at * 1e6, uptime_in_seconds: at - started }
+  for (const sighting of sightings) {
+    if ('reconnectedAt' in sighting) {
+      restarts.recordReconnection(sighting.reconnectedAt * 1_000)
+      continue
+    }
+    const [primary, started, at, others] = sighting
+    const fields = { run_id: started, server_time_usec: at * 1e6, uptime_in_seconds: at - started, ...others }
     const info = new Map(Object.entries(fields).map(([name, value]) => [name, String(value)]))
-    restarts.record(
-      { primary, key: '', info, refusal: undefined, generation: 0, freshUntilMs: 0 },
-      at * 1_000,
-    )
+    const reading = { primary, key: '', info, refusal: undefined, generation: 0, freshUntilMs: 0 }
+    restarts.record(reading, at * 1_000)
   }
   return restarts
 }
@@ -24,12 +30,30 @@ test.each<[string, number, Sighting, Sighting]>([
   ['a restart long ago', 0, ['a', 0, 100], ['a', 101, 140]],
   ["a server's first start", 0, ['a', 100, 100], ['a', 100, 101]],
   ["a new cluster's second node", 0, ['a', 99, 100], ['b', 100, 101]],
-  ['a failover to a young replica', 0, ['a', 0, 100], ['a', 95, 101]],
+  ['a failover to a young replica', 0, ['a', 0, 100], ['a', 95, 101, PROMOTED]],
+  ['an empty replacement that started first', 2_000, ['a', 0, 100], ['a', 95, 101]],
+  ['an empty replacement that has run for long', 2_000, ['a', 0, 100], ['a', 1, 101]],
 ])('%s delays grants by %i ms', (_, pauseMs, first, second) => {
   expect(after(first, second).pauseMs(second[0], second[2] * 1_000)).toBe(pauseMs)
 })
 
-test('the pause begins with the first grant, and concerns only its own server', () => {
+test('an idle instance pauses for a replacement that it meets when it reconnects', () => {
+  expect(after(['a', 0, 100], { reconnectedAt: 900 }, ['a', 500, 900]).pauseMs('a', 900_000)).toBe(2_000)
+})
+
+test.each([
+  [SERVING, 500],
+  [{ ...SERVING, loading: 1 }, 2_000],
+  [{ ...SERVING, cluster_enabled: 1 }, 2_000],
+])('1.5 s after a reading with %o, %i ms of the pause are left', (fields, pauseMs) => {
+  expect(after(['a', 0, 100], ['a', 101, 101, fields]).pauseMs('a', 102_500)).toBe(pauseMs)
+})
+
+test('a restarted server that then gets its data from a primary needs no pause', () => {
+  expect(after(['a', 0, 100], ['a', 101, 101], ['a', 101, 102, PROMOTED]).isPending).toBe(false)
+})
+
+test('otherwise the pause begins with the first grant, and concerns only its own server', () => {
   const restarts = after(['a', 0, 100], ['b', 1, 100], ['a', 101, 101], ['a', 101, 105])
   expect(restarts.pauseMs('b', 105_000)).toBe(0)
   expect([105_000, 106_500, 107_000].map((nowMs) => restarts.pauseMs('a', nowMs))).toEqual([2_000, 500, 0])

@@ -3,12 +3,14 @@ import type { Operation } from '../../../../../src/engine/operations.js'
 import { RecentReleases } from '../../../../../src/stores/redis/replication/recent-releases.js'
 import { ManualClock } from '../../../../../src/util/clock.js'
 
+const released = () => Promise.resolve({ outcome: 'released' })
+
 function setUp() {
   const clock = new ManualClock()
   const repeats: Operation[] = []
   const releases = new RecentReleases(clock, (operation) => Promise.resolve(repeats.push(operation)))
   const release = (owner: string, keepMs = 0) =>
-    releases.record({ op: 'lock.release', name: 'job', owner, keepMs, tombstoneMs: 0 }, Promise.resolve())
+    void releases.send({ op: 'lock.release', name: 'job', owner, keepMs, tombstoneMs: 0 }, released)
   return { clock, repeats, releases, release }
 }
 
@@ -33,4 +35,36 @@ test('a repeated release keeps only the rest of its minHold, and none is repeate
     { owner: 'long', keepMs: 4_000 },
     { owner: 'short', keepMs: 0 },
   ])
+})
+
+test('a large multi-lock counts as many releases', async () => {
+  const { clock, repeats, releases } = setUp()
+  const names = Array.from({ length: 1_000 }, (_, i) => String(i))
+  for (let i = 0; i < 100; i++)
+    void releases.send(
+      { op: 'multi.release', names, owner: String(i), tombstoneMs: 0, longestTtlMs: 1 },
+      released,
+    )
+  await clock.advance(0)
+  releases.repeat()
+  expect(repeats).toHaveLength(25)
+})
+
+test('a release is forgotten after a minute', async () => {
+  const { clock, releases, release } = setUp()
+  const acquire = { op: 'lock.acquire', name: 'job', owner: 'old', count: 1, leaseMs: 1 } as const
+  release('old')
+  expect(releases.couldFree(acquire)).toBe(true)
+  await clock.advance(60_001)
+  release('new')
+  expect(releases.couldFree(acquire)).toBe(false)
+})
+
+test('a release by id is repeated for each of its permits, unless it was refused', async () => {
+  const { repeats, releases } = setUp()
+  const byIds = (id: string) => ({ op: 'permits.releaseByIds', name: 'pool', ids: [id], all: true }) as const
+  await releases.send(byIds('freed'), released)
+  await releases.send(byIds('kept'), () => Promise.resolve({ outcome: 'none' }))
+  releases.repeat()
+  expect(repeats).toEqual([{ ...byIds('freed'), all: false }])
 })

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { ClientAdapter } from '../../../../../../src/stores/redis/clients/adapter.js'
 import {
   AddressRule,
@@ -7,6 +7,7 @@ import {
   type AddressHistory,
 } from '../../../../../../src/stores/redis/replication/witnesses/address.js'
 import { countJoining } from '../../../../../../src/stores/redis/replication/witnesses/witness.js'
+import { systemClock } from '../../../../../../src/util/clock.js'
 import { readingOf, RECORDINGS, type Scene } from './recordings.js'
 
 function judge(
@@ -39,6 +40,42 @@ describe.each(RECORDINGS)('the rule for one address on $server', ({ address }) =
       (hasSeenReplica) => judge(address.dropped, { hasSeenReplica }).mustCheckAddress,
     )
     expect(checks).toEqual([true, true, false])
+  })
+
+  test('checks the address after it has seen a replica, even if a restart or the kind of server hides the backlog', () => {
+    const withoutField = {
+      ...address.dropped,
+      info: address.dropped.info.replace(/repl_backlog_active.*/, ''),
+    }
+    for (const scene of [address.lone, withoutField])
+      expect(judge(scene, { hasSeenReplica: true }).mustCheckAddress).toBe(true)
+  })
+
+  test.for(['', 'state=stable_sync,'])("counts replicas whose state is given as '%s'", (state) => {
+    expect(judge(edited(/state=online,/g, state)).replicas).toBe(2)
+  })
+
+  const unlisted = (lines: RegExp): Scene => edited(lines, '')
+  const [one, none] = [unlisted(/slave1:.*/), unlisted(/slave\d:.*/g)]
+  const otherServer = { ...none, info: none.info.replace('master_replid:', 'master_replid:other') }
+  test.for<[string, Scene[], number, number]>([
+    ['both replicas leave at once', [address.healthy, none], 59, 1],
+    ['both replicas leave in turn', [address.healthy, one, none], 29, 1],
+    ['both replicas have been gone for a minute', [address.healthy, none], 61, 0],
+    ['its only replica leaves', [one, none], 1, 0],
+    ['it has replaced the server that had them', [address.healthy, otherServer], 1, 0],
+  ])('waits for the right number after %s', async ([, scenes, secondsApart, acks]) => {
+    let nowMs = 0
+    const now = vi.spyOn(systemClock, 'now').mockImplementation(() => nowMs)
+    onTestFinished(() => now.mockRestore())
+    // In a cluster, the address is not checked.
+    const rule = new AddressRule({ cluster: true } as ClientAdapter, 1, false)
+    const results = []
+    for (const reading of scenes.map(readingOf)) {
+      results.push(await rule.requiredAcks(reading.info, reading, 0))
+      nowMs += secondsApart * 1_000
+    }
+    expect(results.at(-1)).toBe(acks)
   })
 
   test.for([

@@ -82,6 +82,7 @@ test.for([
   const node = {
     id: 'me',
     isMyself: false,
+    address: '',
     primaryId: undefined,
     pingAtMs: 0,
     pongAtMs: 0,
