@@ -34,6 +34,7 @@ export class RecentReleases {
   /** Oldest first. */
   readonly #releases = new Map<string, SentRelease>()
   #weight = 0
+  #reconnections = 0
 
   constructor(clock: Clock, send: (operation: Release) => Promise<unknown>) {
     this.#clock = clock
@@ -43,11 +44,15 @@ export class RecentReleases {
   /** Sends a release with `send`, and remembers it. `isOriginal` is false for a repeat, which usually finds no holder. */
   send<R extends object>(operation: Release, send: (isOriginal: boolean) => Promise<R>): Promise<R> {
     const release = this.#remember(operation)
+    const reconnections = this.#reconnections
     const pendingReply = send(release.state !== 'repeating')
     const onReply = (reply: R): void => {
       // A release by id that has freed nothing may have been refused, and its caller then still counts on the permits.
       const wasRefused = release.state === 'unanswered' && 'outcome' in reply && reply.outcome === 'none'
-      if (!wasRefused) release.state = 'answered'
+      if (wasRefused) return
+      release.state = 'answered'
+      // The answer may have come from the old primary.
+      if (reconnections !== this.#reconnections) this.#repeat(release)
     }
     pendingReply.then(onReply, () => undefined)
     return pendingReply
@@ -74,6 +79,7 @@ export class RecentReleases {
 
   /** The releases stay on record, because the client may have reconnected to the old primary. */
   readonly repeat = (): void => {
+    this.#reconnections += 1
     for (const release of this.#releases.values()) if (release.state === 'answered') this.#repeat(release)
   }
 

@@ -108,6 +108,8 @@ test.for(['lock', 'fencedLock'] as const)(
     await using setup = await setUp('ioredis 5', { clock, replication: { acks: 1, timeout: 2_000 } })
     const { holdfast, address, successor } = setup
     const lock = holdfast[kind]('a')
+    // A grant that had to load its script was sent twice, and is not handed off.
+    await lock.using(() => undefined)
     const lease = await lock.acquire()
     const abort = new AbortController()
     const waiter = lock.acquire({ leaseTime: 600_000, signal: abort.signal }).catch(() => undefined)

@@ -68,3 +68,12 @@ test('a release by id is repeated for each of its permits, unless it was refused
   releases.repeat()
   expect(repeats).toEqual([{ ...byIds('freed'), all: false }])
 })
+
+test('a release that is unanswered at a reconnection is repeated after its answer', async () => {
+  const { clock, repeats, releases, release } = setUp()
+  release('late')
+  releases.repeat()
+  expect(repeats).toEqual([])
+  await clock.advance(0)
+  expect(repeats).toMatchObject([{ owner: 'late' }])
+})
