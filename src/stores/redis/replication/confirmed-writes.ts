@@ -33,6 +33,12 @@ interface SentWrite<R> {
   readonly shortfall?: Shortfall
 }
 
+interface Recount {
+  readonly requirement: AckRequirement | undefined
+  /** Set if the count needed a second attempt. The new primary may not have the write. */
+  readonly mayHaveFailedOver: boolean
+}
+
 /** Runs the scripts that replicas must confirm, and lets them succeed only once enough have. */
 export class ConfirmedWrites {
   readonly grantRunner: ScriptRunner
@@ -83,16 +89,24 @@ export class ConfirmedWrites {
     const { adapter } = this.#router
     const { call, delivery } = write
     const [key = ''] = call.keys
-    const last = this.#replicas.requirementFor(key)
+    // With a number as `acks`, a count only shows whether the client's server was demoted. Only a grant depends on that.
+    const fixed = write.need === 'grant' ? undefined : this.#replicas.fixedRequirement
+    const last = fixed ?? this.#replicas.requirementFor(key)
     delivery.obstacle = this.#replicas.silenceAt(key)
     const requirement = last === 'unknown' ? await this.#count(write, key) : last
     if (delivery.abandoned) throw abandonedError()
     delivery.obstacle = this.#replicas.silenceAt(key)
     const generation = adapter.connectionGeneration
     const pendingWrite = this.#send(write, requirement)
-    const recount = last !== 'unknown' && this.#replicas.isStale(key) ? this.#recount(write, key) : undefined
+    const isStale = fixed === undefined && last !== 'unknown' && this.#replicas.isStale(key)
+    const recount = isStale ? this.#recount(write, key) : undefined
     const sent = await pendingWrite
-    return this.#confirm(write, sent, recount, adapter.connectionGeneration !== generation)
+    return this.#confirm(
+      write,
+      sent,
+      recount,
+      fixed === undefined && adapter.connectionGeneration !== generation,
+    )
   }
 
   async #send<A, R>(write: Write<A, R>, requirement: AckRequirement | undefined): Promise<SentWrite<R>> {
@@ -113,23 +127,20 @@ export class ConfirmedWrites {
   async #confirm<A, R>(
     write: Write<A, R>,
     { reply, requirement, shortfall }: SentWrite<R>,
-    recount: Promise<boolean> | undefined,
+    recount: Promise<Recount> | undefined,
     mayBeResent: boolean,
   ): Promise<R | WrongTypeReply> {
     const { call, delivery, need, shortfalls } = write
     if (need === 'grant' && !isGranted(reply)) return reply
     const [key = ''] = call.keys
     const silence = shortfall && (delivery.obstacle = await this.#replicas.explain(key, shortfall.acks))
-    const mayHaveFailedOver =
-      shortfall === undefined
-        ? (await recount) === true || (mayBeResent && (await this.#recount(write, key)))
-        : await recount?.catch(() => false)
-    const current = this.#replicas.requirementFor(key)
+    let counted = await (shortfall === undefined ? recount : recount?.catch(() => undefined))
+    if (mayBeResent && shortfall === undefined && counted?.mayHaveFailedOver !== true)
+      counted = await this.#recount(write, key)
+    const current = counted === undefined ? this.#replicas.requirementFor(key) : counted.requirement
     const rise = current === 'unknown' ? 0 : (current?.acks ?? 0) - (requirement?.acks ?? 0)
-    if (
-      !delivery.abandoned &&
-      (mayHaveFailedOver === true || (shortfall === undefined ? rise > 0 : rise < 0))
-    )
+    const isOutdated = shortfall === undefined ? rise > 0 : rise < 0
+    if (!delivery.abandoned && (isOutdated || counted?.mayHaveFailedOver === true))
       return this.#run(write).catch((error: unknown) => {
         // The first run has written, so the caller must undo it.
         throw asUnknown(error)
@@ -159,16 +170,12 @@ export class ConfirmedWrites {
     }
   }
 
-  /**
-   * Counts the replicas once a script has been sent. Resolves to true if that needed a second attempt: the failure may mean a
-   * failover, and the new primary may not have the write.
-   */
-  #recount(kind: Kind, key: string): Promise<boolean> {
-    const recount = this.#replicas
-      .refresh(key)
+  /** Counts the replicas once a script has been sent. */
+  #recount(kind: Kind, key: string): Promise<Recount> {
+    const recount = this.#count(kind, key)
       .then(
-        () => false,
-        () => this.#count(kind, key).then(() => true),
+        (requirement) => ({ requirement, mayHaveFailedOver: false }),
+        async () => ({ requirement: await this.#count(kind, key), mayHaveFailedOver: true }),
       )
       .catch((cause: unknown) => {
         throw new EngineError(messageOf(cause), { kind: 'unavailable', outcome: 'unknown', cause })

@@ -69,8 +69,13 @@ export class ReplicaTracker {
     this.#commandTimeoutMs = commandTimeoutMs
   }
 
+  /** The requirement that a number as `acks` sets. */
+  get fixedRequirement(): AckRequirement | undefined {
+    return typeof this.config.acks === 'number' ? this.toRequirement(this.config.acks) : undefined
+  }
+
   /**
-   * Whether a grant on this key needs no acknowledgements, according to the configuration or an up-to-date
+   * Whether a write on this key needs no acknowledgements, according to the configuration or an up-to-date
    * replica count. Called for every grant.
    */
   needsNoAcks(key: string): boolean {
