@@ -1,12 +1,13 @@
 /** A primary accepts releases after its replica has been promoted, as during SENTINEL FAILOVER. */
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { createHoldfast, ManualClock, type HoldfastOptions } from '../../../../src/index.js'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { RedisEngine } from '../../../../src/stores/redis/engine.js'
-import { fencedPass, lockPass } from '../../../../src/stores/redis/scripts.js'
+import { fencedPass, lockPass, multiRelease } from '../../../../src/stores/redis/scripts.js'
 import { systemClock } from '../../../../src/util/clock.js'
 import { CLIENTS } from '../../../contract/clients.js'
+import { untilQueueSleeps } from '../../../contract/events.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy } from '../../../support/proxy.js'
 import { startReplicas } from '../../../support/replicas.js'
@@ -79,12 +80,16 @@ test.for(['ioredis 5', 'node-redis 6'] as const)(
 )
 
 test('every member of a multi-lock is freed, also if its release took several commands', async () => {
-  await using setup = await setUp('ioredis 5', { batching: 'off' })
+  await using setup = await setUp()
   const { holdfast, successor } = setup
-  const names = ['a', 'b', 'c']
+  const names = ['a1', 'a2', 'b1', 'b2']
   const lease = await holdfast.multiLock(names.map((name) => holdfast.lock(name))).acquire()
   await setup.promote()
+  // As behind a proxy that enforces hash slots, only some names may share a command.
+  using batchKey = vi.spyOn(RedisEngine.prototype, 'batchKey')
+  batchKey.mockImplementation((name) => name.charAt(0))
   await lease.release()
+  expect(setup.address.count(({ argv }) => argv[1] === multiRelease.script.sha)).toBe(2)
   await setup.reconnectTo(successor)
   await eventually(async () => (await successor.send('EXISTS', ...names)) === 0, 'the members are free')
 })
@@ -113,7 +118,7 @@ test.for(['lock', 'fencedLock'] as const)(
     const lease = await lock.acquire()
     const abort = new AbortController()
     const waiter = lock.acquire({ leaseTime: 600_000, signal: abort.signal }).catch(() => undefined)
-    await clock.advance(0)
+    await untilQueueSleeps({ until: eventually }, 'a')
     await setup.promote()
     await lease.release()
     expect(address.count(({ argv }) => PASS_SCRIPTS.includes(argv[1] ?? ''))).toBeGreaterThan(0)
