@@ -31,6 +31,8 @@ interface SentWrite<R> {
   readonly reply: R | WrongTypeReply
   readonly requirement: AckRequirement | undefined
   readonly shortfall?: Shortfall
+  /** Set if the script may have been resent to a new primary, which has replicas of its own. */
+  readonly mayBeResent?: boolean
 }
 
 interface Recount {
@@ -75,9 +77,8 @@ export class ConfirmedWrites {
     return new ScriptSender(this.#router, {
       canUseClientConnection: ({ keys: [key = ''] }) => this.#replicas.needsNoAcks(key),
       run: (definition, call, delivery) => this.#run({ definition, call, delivery, ...kind }),
-      // The script may have been resent to a new primary, which has replicas of its own.
       checkResent: (request, reply) =>
-        this.#confirm({ ...request, ...kind }, { reply, requirement: undefined }, undefined, true),
+        this.#confirm({ ...request, ...kind }, { reply, requirement: undefined, mayBeResent: true }),
     })
   }
 
@@ -101,12 +102,8 @@ export class ConfirmedWrites {
     const isStale = fixed === undefined && last !== 'unknown' && this.#replicas.isStale(key)
     const recount = isStale ? this.#recount(write, key) : undefined
     const sent = await pendingWrite
-    return this.#confirm(
-      write,
-      sent,
-      recount,
-      fixed === undefined && adapter.connectionGeneration !== generation,
-    )
+    const mayBeResent = fixed === undefined && adapter.connectionGeneration !== generation
+    return this.#confirm(write, { ...sent, mayBeResent }, recount)
   }
 
   async #send<A, R>(write: Write<A, R>, requirement: AckRequirement | undefined): Promise<SentWrite<R>> {
@@ -126,9 +123,8 @@ export class ConfirmedWrites {
   /** Returns the reply or reports its shortfall. But if a new count or a failover could change that, the script runs again. */
   async #confirm<A, R>(
     write: Write<A, R>,
-    { reply, requirement, shortfall }: SentWrite<R>,
-    recount: Promise<Recount> | undefined,
-    mayBeResent: boolean,
+    { reply, requirement, shortfall, mayBeResent = false }: SentWrite<R>,
+    recount?: Promise<Recount>,
   ): Promise<R | WrongTypeReply> {
     const { call, delivery, need, shortfalls } = write
     if (need === 'grant' && !isGranted(reply)) return reply

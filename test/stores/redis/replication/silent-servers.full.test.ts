@@ -68,8 +68,9 @@ test('a failed call and the doctor name only the replica that is silent or gone'
   const lease = await holdfast.lock('held').acquire({ waitTime: 20_000, leaseTime: 600_000 })
   expect(codesIn(await holdfast.doctor())).not.toContain('replication-unmet')
   const blame = new RegExp(`silent or behind: replica ${addressOf(silent)}(?!,)`)
-  for (const stop of [() => freeze(silent), () => silent.kill()]) {
-    await stop()
+  freeze(silent)
+  for (const isGone of [false, true]) {
+    if (isGone) await silent.kill()
     expect(await failureOf(holdfast.lock('a').tryAcquire())).toMatch(blame)
     // This call ends before its first WAIT does.
     expect(await failureOf(holdfast.lock('b').acquire({ waitTime: 500 }))).toMatch(blame)
