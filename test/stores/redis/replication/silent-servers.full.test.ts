@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { connect, type Holdfast } from 'holdfast'
 import { expect, onTestFinished, test } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
+import { parseClusterNodes } from '../../../../src/stores/redis/replication/witnesses/cluster.js'
 import { startCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
 import { startReplicas } from '../../../support/replicas.js'
@@ -105,6 +106,12 @@ test("a new instance names a cluster's lost replica", SLOW, async () => {
   // The other primary cannot vouch that there was no failover.
   freeze(await cluster.primaryOf(slotOf('b')))
   await replica.kill()
+  // A new instance learns the name only from an unanswered ping.
+  const isMissed = async () =>
+    parseClusterNodes(String(await primary.send('CLUSTER', 'NODES'))).some(
+      ({ address, pingAtMs }) => address === addressOf(replica) && pingAtMs > 0,
+    )
+  await eventually(isMissed, 'the primary misses the replica')
   expect(await failureOf(holdfast.lock('{a}').acquire({ waitTime: 6_000 }))).toContain(
     `replica ${addressOf(replica)}`,
   )

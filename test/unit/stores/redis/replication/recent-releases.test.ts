@@ -41,10 +41,7 @@ test('a large multi-lock counts as many releases', async () => {
   const { clock, repeats, releases } = setUp()
   const names = Array.from({ length: 1_000 }, (_, i) => String(i))
   for (let i = 0; i < 100; i++)
-    void releases.send(
-      { op: 'multi.release', names, owner: String(i), tombstoneMs: 0, longestTtlMs: 1 },
-      released,
-    )
+    void releases.send({ op: 'multi.release', names, owner: String(i), tombstoneMs: 0 }, released)
   await clock.advance(0)
   releases.repeat()
   expect(repeats).toHaveLength(25)
