@@ -2,8 +2,8 @@
  * A witness is whoever decides failovers, and so may write off a missing replica. docs/design/redis-replication.md has
  * the rule, its timing assumptions and the argument for its safety.
  */
-import type { InfoFields } from '../../../engine/facts.js'
-import type { ReplicaCounts } from '../../../engine/replicas.js'
+import type { InfoFields } from '../../../../engine/facts.js'
+import type { ReplicaCounts } from '../../../../engine/replicas.js'
 
 /**
  * A silent replica is written off once the primary and the voters have been in touch this much later. Those behind one
@@ -38,8 +38,15 @@ export interface Testimony {
   readonly promotable: number
 }
 
+/** The addresses of the servers that were silent when a witness was last asked. */
+export interface SilentServers {
+  readonly replicas: readonly string[]
+  readonly sentinels?: readonly string[]
+}
+
 /** The Sentinels, or the other primaries of a cluster. */
 export interface Witness {
+  silent?: SilentServers | undefined
   /** Resolves to `absent` if there is no such witness or it refuses, and to `silent` if it cannot be reached. */
   ask(question: Question): Promise<Testimony | 'absent' | 'silent'>
   /** Closes the witness's connections. They open again when it is asked. */
