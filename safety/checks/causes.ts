@@ -26,10 +26,28 @@ export const WRITE_OFF_MS = 2_000
 
 /** The known causes of data loss, keyed by the name that histories and reports use. */
 export const CAUSES = {
-  removed: {
-    description: 'keys removed by force, `FLUSHALL`, eviction or a restart without data',
-    why: 'the holder finds out at its next renewal or its deadline',
-    remedy: '`noeviction`, `appendonly yes` and not using force',
+  forced: {
+    description: 'locks released by force',
+    why: 'the holder finds out at its next renewal or check',
+    remedy: 'not using force',
+    losesGrants: true,
+  },
+  flushed: {
+    description: 'keys removed by `FLUSHALL`',
+    why: 'the holder finds out at its next renewal or check',
+    remedy: 'not flushing a server that has locks',
+    losesGrants: true,
+  },
+  evicted: {
+    description: 'keys that a full server evicted',
+    why: 'a process refuses new locks only once its readings show the evictions',
+    remedy: '`noeviction`',
+    losesGrants: true,
+  },
+  restarted: {
+    description: 'keys lost in a restart without data',
+    why: 'the pause after a restart protects only leases, and only from processes that notice the restart',
+    remedy: '`appendonly yes`',
     losesGrants: true,
   },
   alone: {
@@ -86,8 +104,11 @@ export const CAUSES = {
 /** The name of a kind of server data loss that can explain why two callers held a lock at once. */
 export type Cause = keyof typeof CAUSES
 
+/** The reason why keys disappeared from a server. */
+export type RemovalCause = Extract<Cause, 'forced' | 'flushed' | 'evicted' | 'restarted'>
+
 /** The reason why a server lost its most recent writes, for example in a failover. */
-export type RollbackCause = Exclude<Cause, 'removed'>
+export type RollbackCause = Exclude<Cause, RemovalCause>
 
 /** The display names of the injected faults that delete keys but leave the server reachable. */
 export const REMOVAL_FAULT_NAMES = {

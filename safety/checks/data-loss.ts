@@ -7,7 +7,7 @@ import { REPLICATION_LAG_MS, type Cause } from './causes.js'
 import type { History } from '../history/history.js'
 
 /**
- * An event in which a server lost data: a flush, an eviction or a failover. Writes that were made between
+ * An event in which a server lost data: a flush, an eviction, a restart or a failover. Writes that were made between
  * `from` and `to` may be missing.
  */
 export interface DataLoss extends Span {
@@ -15,14 +15,11 @@ export interface DataLoss extends Span {
 }
 
 /**
- * Returns the flushes, evictions and failovers that may have lost writes to `key` during `span`, earliest
+ * Returns the flushes, evictions, restarts and failovers that may have lost writes to `key` during `span`, earliest
  * first.
  */
 export function lossesOf(history: History, key: string, span: Span): DataLoss[] {
-  const flushesAndEvictions = history
-    .wipesOf(key)
-    .filter((flushOrEviction) => intersects(flushOrEviction, span))
-    .map(({ from, to }): DataLoss => ({ from, to, why: 'removed' }))
+  const wipes = history.wipesOf(key).filter((wipe) => intersects(wipe, span))
   // Replication lags, so a failover can also lose writes from up to `REPLICATION_LAG_MS` before it began.
   // Clients see the loss only once the new primary has taken over.
   const rollbacks = history
@@ -33,7 +30,7 @@ export function lossesOf(history: History, key: string, span: Span): DataLoss[] 
       to: to + REPLICATION_LAG_MS,
       why,
     }))
-  return [...flushesAndEvictions, ...rollbacks].sort((a, b) => a.from - b.from)
+  return [...wipes, ...rollbacks].sort((a, b) => a.from - b.from)
 }
 
 /** Like {@link lossesOf}, but without the failovers in which every replica had confirmed every grant. */

@@ -57,7 +57,9 @@ function excusesAfterRemoval(history: History, hold: Hold, removal: Removal): Ex
   const excusedFrom = history.spec(hold.lock)?.kind === 'red' ? majorityLostAt(hold, removal) : removal.from
   const excusedUntil = lossDetectionDeadline(history, hold, removal)
   const permits = hold.fields.filter((field) => removal.fields.includes(field)).length
-  return excusedFrom < excusedUntil ? [{ from: excusedFrom, to: excusedUntil, why: 'removed', permits }] : []
+  return excusedFrom < excusedUntil
+    ? [{ from: excusedFrom, to: excusedUntil, why: removal.why, permits }]
+    : []
 }
 
 /**

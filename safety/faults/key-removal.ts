@@ -1,5 +1,5 @@
 /**
- * Removes keys from a Redis server and records the removals as forced releases. The holders are read in the
+ * Removes keys from a Redis server and records the removals. The holders are read in the
  * same pipeline as the removal, so the history lists exactly the holders that were removed.
  *
  * In production, an operator has to restore lost fencing counters and semaphore counters. The safety run
@@ -9,6 +9,7 @@ import { RespConnection } from '../../test/support/resp-connection.js'
 import { encode, type Value } from '../../test/support/resp.js'
 import type { RedisServer } from '../../test/support/server.js'
 import { SNAPSHOT_SCRIPT, toStrings, parseSnapshot, snapshotArgs } from '../topologies/admin/redis.js'
+import type { RemovalCause } from '../checks/causes.js'
 import type { Slots, Votes } from '../history/events.js'
 import { now } from '../history/journal.js'
 import type { FaultContext } from './fault.js'
@@ -77,6 +78,7 @@ const READ_OWNERS_SCRIPT = `return {redis.call('pttl', KEYS[1]), unpack(redis.ca
 export async function flushAll(
   port: number,
   removalContext: RemovalContext,
+  why: RemovalCause = 'flushed',
   followingCommands: readonly Command[] = [],
 ): Promise<void> {
   const { specs, record, slots } = removalContext
@@ -90,11 +92,12 @@ export async function flushAll(
     ['EVAL', FLUSH_SCRIPT, counterKeys.length, ...counterKeys],
     ...followingCommands,
   ])
-  record({ is: 'wiped', from: flushSentAt, slots })
+  record({ is: 'wiped', from: flushSentAt, why, slots })
   for (const [i, { name: lock }] of specs.entries())
     record({
       is: 'forced',
       from: flushSentAt,
+      why,
       lock,
       fields: holderFieldsIn(snapshots[i] ?? null),
       votes: votes.get(lock),
@@ -104,7 +107,7 @@ export async function flushAll(
 /** Flushes and kills a server, so that it restarts without its data. */
 export async function flushAndKill(server: RedisServer, removalContext: RemovalContext): Promise<void> {
   // The pause keeps clients from writing between the flush and the kill.
-  await flushAll(server.port, removalContext, [['CLIENT', 'PAUSE', CLIENT_PAUSE_MS, 'ALL']])
+  await flushAll(server.port, removalContext, 'restarted', [['CLIENT', 'PAUSE', CLIENT_PAUSE_MS, 'ALL']])
   await server.kill()
 }
 
@@ -138,7 +141,7 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
     ...repairCommands,
     ...snapshotCommands,
   ])
-  record({ is: 'wiped', from: evictionSentAt, slots })
+  record({ is: 'wiped', from: evictionSentAt, why: 'evicted', slots })
   const [repliesBefore, repliesAfter] = [
     replies.slice(0, snapshotCommands.length),
     replies.slice(-snapshotCommands.length),
@@ -156,6 +159,7 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
     record({
       is: 'forced',
       from: evictionSentAt,
+      why: 'evicted',
       lock: spec.name,
       fields: removedHolderFields,
       votes: votes.get(spec.name),

@@ -6,7 +6,7 @@
  */
 
 import type { Acks } from '../runner/deployments.js'
-import type { RollbackCause } from '../checks/causes.js'
+import type { RemovalCause, RollbackCause } from '../checks/causes.js'
 import type { LockSpec } from '../workloads/lock-specs.js'
 
 /** An event that a worker records about one `acquire`, `tryAcquire` or `using` call and its lease. */
@@ -189,6 +189,7 @@ export type CoordinatorEvent =
   | {
       readonly is: 'forced'
       readonly from: number
+      readonly why: RemovalCause
       readonly lock: string
       readonly fields: readonly string[]
       /**
@@ -198,7 +199,12 @@ export type CoordinatorEvent =
       readonly votes?: Votes | undefined
     }
   /** A server lost all keys, or a random part of them, between `from` and the time of the event. */
-  | { readonly is: 'wiped'; readonly from: number; readonly slots?: Slots | undefined }
+  | {
+      readonly is: 'wiped'
+      readonly from: number
+      readonly why: RemovalCause
+      readonly slots?: Slots | undefined
+    }
   /**
    * The writes that a server accepted between `from` and the time of the event may have been lost, for the
    * reason `why`.

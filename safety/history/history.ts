@@ -1,6 +1,12 @@
 /** Indexes the events of a run into calls, holds, faults and server snapshots for the checks. */
 import { slotOf } from '../../src/stores/redis/clients/slot.js'
-import { CAUSES, WRITE_OFF_MS, REMOVAL_FAULT_NAMES, type RollbackCause } from '../checks/causes.js'
+import {
+  CAUSES,
+  WRITE_OFF_MS,
+  REMOVAL_FAULT_NAMES,
+  type RemovalCause,
+  type RollbackCause,
+} from '../checks/causes.js'
 import type {
   Entry,
   SharedObjectEvent,
@@ -120,6 +126,7 @@ export interface Snapshot extends Span {
 
 /** The holders that a fault removed from a lock, at an unknown moment within the time span. */
 export interface Removal extends Span {
+  readonly why: RemovalCause
   readonly lock: string
   readonly fields: readonly string[]
   readonly votes: Votes | undefined
@@ -128,6 +135,11 @@ export interface Removal extends Span {
 /** A data loss, such as a flush or a rollback, that may affect any key on one server. */
 export interface ServerLoss extends Span {
   readonly slots: Slots | undefined
+}
+
+/** A flush, a round of evictions or a restart without data. */
+export interface Wipe extends ServerLoss {
+  readonly why: RemovalCause
 }
 
 /** A period during which a server accepted writes that may later have been lost, typically in a failover. */
@@ -189,7 +201,7 @@ export class History {
    */
   readonly slowPolls: Span[] = []
   readonly removals: Removal[] = []
-  readonly #flushesAndEvictions: ServerLoss[] = []
+  readonly #wipes: Wipe[] = []
   readonly rollbacks: Rollback[] = []
   /**
    * The failovers and crashes that may have lost releases, but no acquisitions. A lost release keeps a lock
@@ -274,9 +286,9 @@ export class History {
     return this.rollbacks.filter((rollback) => affectsKey(rollback, key))
   }
 
-  /** The flushes and evictions on the server that has this key. */
-  wipesOf(key: string): readonly ServerLoss[] {
-    return this.#flushesAndEvictions.filter((wipe) => affectsKey(wipe, key))
+  /** The flushes, evictions and restarts without data on the server that has this key. */
+  wipesOf(key: string): readonly Wipe[] {
+    return this.#wipes.filter((wipe) => affectsKey(wipe, key))
   }
 
   /** Returns the outermost call that encloses `attempt`. */
@@ -476,13 +488,14 @@ export class History {
         this.removals.push({
           from: entry.from,
           to: t,
+          why: entry.why,
           lock: entry.lock,
           fields: entry.fields,
           votes: entry.votes,
         })
         break
       case 'wiped':
-        this.#flushesAndEvictions.push({ from: entry.from, to: t, slots: entry.slots })
+        this.#wipes.push({ from: entry.from, to: t, why: entry.why, slots: entry.slots })
         break
       case 'rolled-back':
         this.#addRollback(entry)

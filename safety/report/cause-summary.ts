@@ -19,6 +19,7 @@ export function summariseCauses(history: History): CauseSummary[] {
   const overlaps = overlapsOf(history)
   const causes = [
     ...overlaps.flatMap(({ cause }) => cause ?? []),
+    ...history.removals,
     ...history.rollbacks,
     ...history.undoneReleases,
   ]

@@ -170,7 +170,7 @@ describe('checking a multi-lock', () => {
     const scenario = both(together(), 10, '1.1#1', A)
     for (const part of ['', '/1', '/2']) scenario.call(50, `1.1#1${part}`, { is: 'lost', reason: 'stolen' })
     expect(scenario.failedChecks).toEqual(['theft'])
-    scenario.coordinator(40, { is: 'forced', from: 39, lock: 'second', fields: [`${A}2`] })
+    scenario.coordinator(40, { is: 'forced', why: 'forced', from: 39, lock: 'second', fields: [`${A}2`] })
     expect(scenario.failedChecks).toEqual([])
   })
 })

@@ -100,20 +100,20 @@ describe('checking mutual exclusion', () => {
   test("tolerates two holders after a forced release, but only until the first holder's next renewal", () => {
     const forced = newScenario()
       .grant(10, '1.1#1', A)
-      .coordinator(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
+      .coordinator(100, { is: 'forced', why: 'forced', from: 99, lock: LOCK, fields: [A] })
       .grant(110, '2.1#1', B)
     const recorded = newScenario()
     recorded.entries.push(...forced.entries)
     recorded.call(400, '1.1#1', { is: 'lost', reason: 'stolen' }).release(410, '1.1#1', 'stolen')
     expect(recorded.release(500, '2.1#1').failedChecks).toEqual([])
-    expect(recorded.overlaps).toEqual([{ from: 110, to: 400, why: 'removed' }])
+    expect(recorded.overlaps).toEqual([{ from: 110, to: 400, why: 'forced' }])
 
     forced
       .call(900, '1.1#1', { is: 'until', until: 1_888 })
       .call(1_000, '2.1#1', { is: 'until', until: 1_900 })
     expect(forced.failedChecks).toEqual(['overlap'])
     expect(forced.overlaps).toMatchObject([
-      { from: 110, why: 'removed' },
+      { from: 110, why: 'forced' },
       { from: expect.closeTo(100 + TTL / 3 + 150) as number, to: 1_888, why: undefined },
     ])
   })
@@ -138,7 +138,7 @@ describe('checking lost leases', () => {
   test('reports a `stolen` lease unless a fault removed the key', () => {
     const lost = () => newScenario().grant(10, '1.1#1', A).call(50, '1.1#1', { is: 'lost', reason: 'stolen' })
     expect(lost().release(60, '1.1#1', 'stolen').failedChecks).toEqual(['theft'])
-    const forced = lost().coordinator(40, { is: 'forced', from: 39, lock: LOCK, fields: [A] })
+    const forced = lost().coordinator(40, { is: 'forced', why: 'forced', from: 39, lock: LOCK, fields: [A] })
     expect(forced.release(60, '1.1#1', 'stolen').failedChecks).toEqual([])
   })
 
@@ -228,7 +228,7 @@ describe('checking the protected resource', () => {
   test('accepts entry into the critical section by a holder that has not yet noticed a forced release', () => {
     const scenario = newScenario()
       .grant(10, '2.1#1', B)
-      .coordinator(20, { is: 'forced', from: 19, lock: LOCK, fields: [B] })
+      .coordinator(20, { is: 'forced', why: 'forced', from: 19, lock: LOCK, fields: [B] })
       .grant(30, '1.1#1', A)
       .call(32, '1.1#1', { is: 'entered', from: 31, found: null })
       .call(34, '2.1#1', { is: 'entered', from: 33, found: '1.1#1' })

@@ -42,11 +42,11 @@ describe('with a witness,', () => {
 
   test('a removed key still excuses a second holder', () => {
     const scenario = lostRenewal(true, 'split')
-      .coordinator(300, { is: 'forced', from: 299, lock: LOCK, fields: [A] })
+      .coordinator(300, { is: 'forced', why: 'forced', from: 299, lock: LOCK, fields: [A] })
       .waited(309, B, [2, 2])
       .grant(310, '2.1#1', B)
       .release(400, '1.1#1', 'stolen')
-    expect(scenario.overlaps).toEqual([{ from: 310, to: 400, why: 'removed' }])
+    expect(scenario.overlaps).toEqual([{ from: 310, to: 400, why: 'forced' }])
   })
 
   test('a failover excuses no excess of permits without a lease', () => {

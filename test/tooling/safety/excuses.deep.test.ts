@@ -122,7 +122,7 @@ describe('after a forced release, the safety checker', () => {
     new Scenario()
       .grantWith(10, '1.1#1', { owner: A, leased })
       .fault(90, 400, null, 'locks released by force')
-      .coordinator(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
+      .coordinator(100, { is: 'forced', why: 'forced', from: 99, lock: LOCK, fields: [A] })
       .grant(110, '2.1#1', B)
       .release(noticedAt, '1.1#1', 'stolen')
 
@@ -164,7 +164,7 @@ describe('after a forced release, the safety checker', () => {
       .wrote(30, '1.1#1', 'first')
       .wrote(40, '2.1#1', 'first')
       .call(50, '1.1#1', { is: 'lost', reason: 'stolen' })
-      .coordinator(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
+      .coordinator(100, { is: 'forced', why: 'forced', from: 99, lock: LOCK, fields: [A] })
     expect(scenario.failedChecks).toEqual(['overlap', 'theft', 'canary', 'update'])
   })
 
@@ -182,7 +182,7 @@ describe('in the safety checker, fencing tokens', () => {
     new Scenario([{ kind: 'fenced', name: LOCK }])
       .grantWith(5, '3.1#1', { owner: C, token: 5 })
       .release(8, '3.1#1')
-  const force = { is: 'forced', from: 99, lock: LOCK, fields: [A] } as const
+  const force = { is: 'forced', why: 'forced', from: 99, lock: LOCK, fields: [A] } as const
 
   test('must increase after a forced release', () => {
     const next = (token: number): Scenario =>
@@ -223,7 +223,7 @@ describe('when a fault removes a leased permit, the safety checker', () => {
     const scenario = new Scenario([{ kind: 'permits', name: LOCK, permits: 3 }])
       .grantWith(10, '1.1#1', { owner: A, permits: 2, ids: ['a', 'b'] })
       .grantWith(20, '2.1#1', { owner: B, ids: ['c'] })
-      .coordinator(100, { is: 'forced', from: 99, lock: LOCK, fields: ['a'] })
+      .coordinator(100, { is: 'forced', why: 'forced', from: 99, lock: LOCK, fields: ['a'] })
     for (let i = 0; i < more; i++)
       scenario
         .grantWith(110 + i, `3.1#${i}`, { owner: `client-c:${i}`, ids: [`d${i}`] })
@@ -248,7 +248,7 @@ describe("when one of a red lock's five servers loses the key, the safety checke
   const lost = (remaining: Votes | undefined): Scenario =>
     new Scenario([{ kind: 'red', name: LOCK }])
       .grant(10, '1.1#1', A)
-      .coordinator(100, { is: 'forced', from: 99, lock: LOCK, fields: [A], votes: remaining })
+      .coordinator(100, { is: 'forced', why: 'forced', from: 99, lock: LOCK, fields: [A], votes: remaining })
       .grant(200, '2.1#1', B)
       .release(300, '2.1#1')
 
@@ -267,7 +267,8 @@ describe("when one of a red lock's five servers loses the key, the safety checke
 describe('for latches, semaphores without leases and wake-ups, the safety checker', () => {
   const semaphore = 'unleased permits of all#1'
   const latch = 'latch of 1.1#1'
-  const unrelatedForce = (from: number) => ({ is: 'forced', from, lock: LOCK, fields: [] }) as const
+  const unrelatedForce = (from: number) =>
+    ({ is: 'forced', why: 'forced', from, lock: LOCK, fields: [] }) as const
 
   /** The semaphore of three permits is first used at 5. From 3,000 on, `workers` have two permits each. */
   const shared = (workers: number): Scenario => {
@@ -294,41 +295,49 @@ describe('for latches, semaphores without leases and wake-ups, the safety checke
   })
 
   test('tolerates only as many extra permits as were in use when the server lost its data', () => {
-    const duringUse = { is: 'wiped', from: 12 } as const
+    const duringUse = { is: 'wiped', why: 'flushed', from: 12 } as const
     expect(shared(2).coordinator(13, duringUse).failedChecks).toEqual([])
     expect(shared(3).coordinator(13, duringUse).failedChecks).toEqual(['unleased'])
-    expect(shared(2).coordinator(101, { is: 'wiped', from: 100 }).failedChecks).toEqual(['unleased'])
+    expect(shared(2).coordinator(101, { is: 'wiped', why: 'flushed', from: 100 }).failedChecks).toEqual([
+      'unleased',
+    ])
   })
 
   test('reports 10 permits in use with a limit of 3, even after three evictions', () => {
     const scenario = shared(5)
-    for (const from of [12, 200, 400]) scenario.coordinator(from + 1, { is: 'wiped', from })
+    for (const from of [12, 200, 400]) scenario.coordinator(from + 1, { is: 'wiped', why: 'flushed', from })
     expect(scenario.failedChecks).toEqual(['unleased'])
   })
 
   test('tolerates extra permits after data loss if a permit command had an unknown outcome', () => {
     const unsettled = { is: 'unsettled', semaphore, permits: 1, invokedAt: 30 } as const
     expect(
-      shared(2).process(50, '2.1', unsettled).coordinator(101, { is: 'wiped', from: 100 }).failedChecks,
+      shared(2).process(50, '2.1', unsettled).coordinator(101, { is: 'wiped', why: 'flushed', from: 100 })
+        .failedChecks,
     ).toEqual([])
   })
 
   test('reports an exceeded permit limit when the server lost data only afterwards', () => {
-    expect(shared(2).coordinator(3_501, { is: 'wiped', from: 3_500 }).failedChecks).toEqual(['unleased'])
+    expect(shared(2).coordinator(3_501, { is: 'wiped', why: 'flushed', from: 3_500 }).failedChecks).toEqual([
+      'unleased',
+    ])
     expect(
       shared(2).coordinator(3_500, { is: 'rolled-back', from: 3_400, why: 'alone' }).failedChecks,
     ).toEqual(['unleased'])
     const round = { is: 'semaphore', semaphore, from: 10, most: 4, overAt: 20, overMs: 5, left: 3 } as const
     expect(
-      new Scenario().process(80, '1.1', round).coordinator(51, { is: 'wiped', from: 50 }).failedChecks,
+      new Scenario().process(80, '1.1', round).coordinator(51, { is: 'wiped', why: 'flushed', from: 50 })
+        .failedChecks,
     ).toEqual(['unleased'])
   })
 
   test('still reports a latch that opened early when the only faults were unrelated to the latch', () => {
     expect(early().coordinator(61, unrelatedForce(60)).failedChecks).toEqual(['latch'])
-    expect(early().coordinator(61, { is: 'wiped', from: 60 }).failedChecks).toEqual(['latch'])
-    expect(early().coordinator(21, { is: 'wiped', from: 20, slots: [] }).failedChecks).toEqual(['latch'])
-    expect(early().coordinator(21, { is: 'wiped', from: 20 }).failedChecks).toEqual([])
+    expect(early().coordinator(61, { is: 'wiped', why: 'flushed', from: 60 }).failedChecks).toEqual(['latch'])
+    expect(
+      early().coordinator(21, { is: 'wiped', why: 'flushed', from: 20, slots: [] }).failedChecks,
+    ).toEqual(['latch'])
+    expect(early().coordinator(21, { is: 'wiped', why: 'flushed', from: 20 }).failedChecks).toEqual([])
   })
 
   test('reports a latch that opened early when a failover happened only afterwards', () => {
@@ -351,6 +360,8 @@ describe('for latches, semaphores without leases and wake-ups, the safety checke
     } as const
     const waited = (): Scenario => new Scenario().process(4_000, '1.1', handed)
     expect(waited().coordinator(951, unrelatedForce(950)).failedChecks).toEqual(['wakeup'])
-    expect(waited().coordinator(3_501, { is: 'wiped', from: 3_500 }).failedChecks).toEqual(['wakeup'])
+    expect(waited().coordinator(3_501, { is: 'wiped', why: 'flushed', from: 3_500 }).failedChecks).toEqual([
+      'wakeup',
+    ])
   })
 })

@@ -37,6 +37,6 @@ test('the wake-up check tolerates a late wake-up only if notifications were drop
 })
 
 test('the wake-up check tolerates a late wake-up when the server lost data', () => {
-  const lost = handed(4_000).coordinator(950, { is: 'wiped', from: 940 })
+  const lost = handed(4_000).coordinator(950, { is: 'wiped', why: 'flushed', from: 940 })
   expect(lost.failedChecks).toEqual([])
 })

@@ -23,7 +23,8 @@ test.each([
 })
 
 test('the latch check tolerates a violation only when the server lost data while the latch was in use', () => {
-  const lost = (from: number, to: number): Scenario => opened(49).coordinator(to, { is: 'wiped', from })
+  const lost = (from: number, to: number): Scenario =>
+    opened(49).coordinator(to, { is: 'wiped', why: 'flushed', from })
   expect(lost(20, 30).failedChecks).toEqual([])
   expect(lost(1, 9).failedChecks).toEqual(['latch'])
   expect(lost(81, 90).failedChecks).toEqual(['latch'])

@@ -55,13 +55,34 @@ test('the safety report counts overlapping holds in its headline, and lists the 
   const history = sharedOverlaps()
     .fault(100, 120, null, 'locks released by force')
     .grant(105, '1.1#1', A)
-    .coordinator(110, { is: 'forced', from: 109, lock: LOCK, fields: [A] })
+    .coordinator(110, { is: 'forced', why: 'forced', from: 109, lock: LOCK, fields: [A] })
     .fault(130, 140, null, 'SCRIPT FLUSH')
     .grant(150, '2.1#1', B)
     .release(250, '1.1#1', 'stolen').history
   const page = renderReport([{ ...result, ...summariseHistory(history) }], inputs)
   expect(page).toContain('**Overlaps: 2 unexplained (20.0 ms in all), 1 explained (100 ms in all).**')
-  expect(page).toMatch(/^- \*\*removed\*\*: .*\(single: 1 overlap, 100 ms\)$/m)
+  expect(page).toMatch(/^- \*\*forced\*\*: .*\(single: 1 overlap, 100 ms\)$/m)
+})
+
+test('the safety report shows forced releases, flushes, evictions and restarts separately', () => {
+  const scenario = new Scenario()
+  for (const [i, why] of (['forced', 'flushed', 'evicted'] as const).entries()) {
+    const at = 1_000 * (i + 1)
+    scenario
+      .grant(at, `1.1#${i}`, `${A}${i}`)
+      .coordinator(at + 10, { is: 'forced', why, from: at + 9, lock: LOCK, fields: [`${A}${i}`] })
+      .grant(at + 20, `2.1#${i}`, `${B}${i}`)
+      .release(at + 20 + 100 * (i + 1), `1.1#${i}`, 'stolen')
+      .release(at + 500, `2.1#${i}`)
+  }
+  scenario.coordinator(5_000, { is: 'forced', why: 'restarted', from: 4_999, lock: LOCK, fields: [] })
+  const page = renderReport([{ ...result, ...summariseHistory(scenario.history) }], inputs)
+  expect([...page.matchAll(/^- \*\*(\w+)\*\*: .*\((.*)\)$/gm)].map((match) => match.slice(1))).toEqual([
+    ['forced', 'single: 1 overlap, 100 ms'],
+    ['flushed', 'single: 1 overlap, 200 ms'],
+    ['evicted', 'single: 1 overlap, 300 ms'],
+    ['restarted', 'No overlap'],
+  ])
 })
 
 test('the safety report names the deployments that did not finish', () => {

@@ -35,7 +35,7 @@ test('the checker adds up the permits that different workers hold at the same ti
 })
 
 test('the checker tolerates a violation when the server lost data while the shared semaphore or latch was in use', () => {
-  const lost = { is: 'wiped', from: 20 } as const
+  const lost = { is: 'wiped', why: 'flushed', from: 20 } as const
   expect(used(20, 2).coordinator(25, lost).failedChecks).toEqual([])
   expect(counted(1).coordinator(70, { ...lost, from: 60 }).failedChecks).toEqual([])
   // A loss before the first reply counts too, because the command may already have run.

@@ -24,7 +24,7 @@ test.each([
 
 test('the checker tolerates a missing permit only when the server lost data while the semaphore was in use', () => {
   const lost = (from: number, to: number): Scenario =>
-    used(TOTAL_PERMITS, TOTAL_PERMITS - 1).coordinator(to, { is: 'wiped', from })
+    used(TOTAL_PERMITS, TOTAL_PERMITS - 1).coordinator(to, { is: 'wiped', why: 'flushed', from })
   expect(lost(20, 30).failedChecks).toEqual([])
   expect(lost(1, 9).failedChecks).toEqual(['unleased'])
 })
