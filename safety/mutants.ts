@@ -9,6 +9,7 @@ import { REDIS_NETWORK_FAULTS, WORKER_FAULTS } from './faults/common.js'
 import { DATA_LOSS_FAULTS } from './faults/data-loss.js'
 import type { Fault } from './faults/fault.js'
 import { isolateSentinelPrimary } from './faults/sentinel.js'
+import { SINGLE_FAULTS } from './faults/single.js'
 import { TempFolder } from './runner/temp-folder.js'
 import type { TopologyName } from './topologies/topology.js'
 import type { WorkloadProfile } from './worker/protocol.js'
@@ -195,14 +196,40 @@ export const MUTANTS: readonly Mutant[] = [
     profile: SHORT_HOLDS,
     detectedBy: ['starvation'],
   },
-  // No script takes part in what the next two break, so they patch TypeScript.
+  // No script takes part in what the next four break, so they patch TypeScript.
+  {
+    name: 'no-restart-pause',
+    description: 'grants do not wait after a restart',
+    kind: 'lock',
+    edit: {
+      file: 'stores/redis/lost-locks/restarts.ts',
+      from: 'const PAUSE_MS = 2_000',
+      to: 'const PAUSE_MS = 0',
+    },
+    fault: SINGLE_FAULTS.restartEmpty,
+    profile: SHORT_HOLDS,
+    detectedBy: ['restart'],
+  },
+  {
+    name: 'evictions-ignored',
+    description: 'grants continue while the server evicts locks',
+    kind: 'lock',
+    edit: {
+      file: 'stores/redis/lost-locks/evictions.ts',
+      from: `if (policy === 'noeviction' ||`,
+      to: `if (true ||`,
+    },
+    fault: DATA_LOSS_FAULTS.evict,
+    profile: SHORT_HOLDS,
+    detectedBy: ['eviction'],
+  },
   {
     name: 'no-wait',
     description: 'grants wait for no replica',
     kind: 'lock',
     topology: 'replicas',
     edit: {
-      file: 'stores/redis/replication.ts',
+      file: 'stores/redis/replication/replica-tracker.ts',
       from: `return acks === 0 ? undefined :`,
       to: `return acks >= 0 ? undefined :`,
     },
@@ -230,7 +257,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'sentinel-silence-agrees',
     description: 'Sentinels that do not answer write off the missing replicas',
     edit: {
-      file: 'stores/redis/witnesses/sentinels.ts',
+      file: 'stores/redis/replication/witnesses/sentinels.ts',
       from: `if (views.length === 0) return 'silent'`,
       to: `if (views.length === 0) return { known, promotable: prompt }`,
     },
@@ -240,7 +267,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'cluster-trusts-the-list',
     description: 'a replica is written off as soon as its primary stops listing it',
     edit: {
-      file: 'stores/redis/witnesses/cluster.ts',
+      file: 'stores/redis/replication/witnesses/cluster.ts',
       from: `contactAtMs >= lostReplicaAtMs + SILENCE_MARGIN_MS`,
       to: `true`,
     },

@@ -6,10 +6,11 @@ import type { Check, Finding } from './findings.js'
 import { checkFence, checkTokens } from './fencing.js'
 import { checkSharedLatches, checkSharedSemaphores } from '../workloads/shared-objects.js'
 import { checkHandOvers } from '../workloads/hand-overs.js'
-import type { Entry, Holder, RunConfig } from '../history/events.js'
+import type { Entry, Holder } from '../history/events.js'
 import { checkLatches } from '../workloads/latches.js'
 import { checkWatchdogExpiry, checkLossSignalTiming } from './expiry.js'
 import { checkFinalRound, checkRegrant, checkWaiting } from './liveness.js'
+import { checkEvictionGate, checkRestartPause } from './lost-locks.js'
 import { checkOverlap, checkRevival, checkServerState, checkStolenLeases } from './mutual-exclusion.js'
 import { checkFairOrder } from './fair-order.js'
 import { checkStarvation, countWriterWaits } from './starvation.js'
@@ -35,6 +36,8 @@ const PARTIAL_HISTORY_CHECKS: Readonly<Partial<Record<Check, (history: History) 
   overlap: checkOverlap,
   server: checkServerState,
   confirmed: checkConfirmations,
+  restart: checkRestartPause,
+  eviction: checkEvictionGate,
   theft: checkStolenLeases,
   revival: checkRevival,
   canary: checkCanary,
@@ -57,6 +60,8 @@ const ALL_CHECKS: Readonly<Record<Check, (history: History) => Finding[]>> = {
   overlap: checkOverlap,
   server: checkServerState,
   confirmed: checkConfirmations,
+  restart: checkRestartPause,
+  eviction: checkEvictionGate,
   theft: checkStolenLeases,
   revival: checkRevival,
   canary: checkCanary,
@@ -91,19 +96,16 @@ export function checkHistory(history: History): Finding[] {
   return Object.values(ALL_CHECKS).flatMap((check) => check(history))
 }
 
-/** Returns the checks that do not apply to a run with this configuration. */
-export function inapplicableChecks({
-  locks,
-  acks,
-  hasUnleasedPermits = true,
-  counts = true,
-  releasesOnExit = false,
-}: RunConfig): Check[] {
+/** Returns the checks that do not apply to a run with this configuration and these faults. */
+export function inapplicableChecks({ config, restarts, evictions }: History): Check[] {
+  const { locks, acks, hasUnleasedPermits = true, counts = true, releasesOnExit = false } = config
   const hasLockKind = (kind: LockKind): boolean => locks.some((lock) => lock.kind === kind)
   const hasPollableLocks = pollableLocks(locks).length > 0
   const isApplicableByCheck: Partial<Record<Check, boolean>> = {
     server: hasPollableLocks,
     confirmed: acks !== undefined,
+    restart: hasPollableLocks && restarts.length > 0,
+    eviction: hasPollableLocks && evictions.length > 0,
     token: hasLockKind('fenced'),
     fence: hasLockKind('fenced'),
     order: hasLockKind('fair'),
@@ -168,6 +170,8 @@ const FAULT_EVENTS: ReadonlySet<Entry['is']> = new Set([
   'gone',
   'forced',
   'wiped',
+  'restarted',
+  'evicting',
   'rolled-back',
 ])
 const LOCK_EVENTS: ReadonlySet<Entry['is']> = new Set(['granted', 'lost', 'release', 'released', 'seen'])

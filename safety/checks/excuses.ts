@@ -6,7 +6,8 @@
 import { confirmationOf } from './confirmations.js'
 import { addRunningTime, intersects, type Span } from '../history/intervals.js'
 import { CAUSES, REPLICATION_LAG_MS, type Cause } from './causes.js'
-import type { Grant, Hold, Rollback, History, Removal } from '../history/history.js'
+import { grantsDespiteEvictions, RESTART_PAUSE_MS, skipsRestartPause } from './lost-locks.js'
+import type { Grant, Hold, Restart, Rollback, History, Removal } from '../history/history.js'
 
 /**
  * A time span in which a safety violation is tolerated. During the span, an injected fault may have deleted a
@@ -16,6 +17,8 @@ export interface Excuse extends Span {
   readonly why: Cause
   /** The number of semaphore permits that the server may have lost. For a lock, this is 1. */
   readonly permits: number
+  /** Set if the key was lost in this restart. */
+  readonly restart?: Restart | undefined
 }
 
 /**
@@ -46,6 +49,12 @@ export function isExcused(history: History, hold: Hold, span: Span): boolean {
   return excusesOf(history, hold).some((excuse) => intersects(excuse, span))
 }
 
+/** Whether an excuse extends to this second holder. It does not if the library should have withheld that grant. */
+export function excusesGrant(history: History, { why, restart }: Excuse, hold: Hold): boolean {
+  if (restart !== undefined) return !skipsRestartPause(history, hold, restart)
+  return why !== 'evicted' || !grantsDespiteEvictions(history).has(hold)
+}
+
 /** Returns the injected key deletions that removed this held lock, or some of its permits, from a server. */
 export function removalsOf(history: History, { lock, fields }: Hold): Removal[] {
   return history.removals.filter(
@@ -54,12 +63,12 @@ export function removalsOf(history: History, { lock, fields }: Hold): Removal[] 
 }
 
 function excusesAfterRemoval(history: History, hold: Hold, removal: Removal): Excuse[] {
-  const excusedFrom = history.spec(hold.lock)?.kind === 'red' ? majorityLostAt(hold, removal) : removal.from
-  const excusedUntil = lossDetectionDeadline(history, hold, removal)
+  const { why } = removal
+  const restart = why === 'restarted' ? history.restarts.find(({ from }) => from >= removal.to) : undefined
+  const from = history.spec(hold.lock)?.kind === 'red' ? majorityLostAt(hold, removal) : removal.from
+  const to = lossDetectionDeadline(history, hold, removal, restart)
   const permits = hold.fields.filter((field) => removal.fields.includes(field)).length
-  return excusedFrom < excusedUntil
-    ? [{ from: excusedFrom, to: excusedUntil, why: removal.why, permits }]
-    : []
+  return from < to ? [{ from, to, why, permits, restart }] : []
 }
 
 /**
@@ -75,24 +84,54 @@ function majorityLostAt({ owner }: Hold, { from, votes }: Removal): number {
 }
 
 /**
- * Returns the time by which a holder must have noticed that its lock key was deleted. The next renewal is
- * sent within a third of the TTL, and its reply reveals the deletion. If the lease is not renewed, or its
- * renewals cannot reach the server, the holder notices only when the lease expires.
+ * Returns the time by which a holder must have noticed that its lock key was deleted: with the reply to its next
+ * renewal or check, or after a restart, within the pause. If something else keeps it from the server, the holder
+ * notices only when the lease expires.
  */
-function lossDetectionDeadline(history: History, hold: Hold, removal: Span): number {
-  const { ownership, process } = hold
-  const ttlMs = longestTtlOf(hold)
-  const deadline = removal.to + ttlMs
-  if (!ownership.watched) return deadline
-  // Start counting at the key's deletion or when the holder received the lock, whichever is later. The holder
-  // sends no renewals before it has received the lock.
-  const watchdogStartAt = Math.max(removal.to, ownership.grants[0].to)
-  const pauses = [...history.stalls(process), ...history.stalls('world'), ...history.slowPolls]
-  const noticedAt = addRunningTime(watchdogStartAt + ttlMs / 3, history.config.renewalReplyMs, pauses)
-  const areRenewalsBlocked =
-    ownership.failedRenewals.some((at) => at >= removal.from) ||
-    history.outages(process).some(({ from, to }) => from <= noticedAt && to + RECONNECT_MS >= removal.from)
-  return areRenewalsBlocked ? deadline : Math.min(noticedAt, deadline)
+function lossDetectionDeadline(
+  history: History,
+  hold: Hold,
+  removal: Span,
+  restart: Restart | undefined,
+): number {
+  const deadline = removal.to + longestTtlOf(hold)
+  const pauses = history.pauses(hold.process)
+  const noticedAt =
+    restart === undefined
+      ? addRunningTime(nextRenewalDueAt(history, hold, removal), history.config.renewalReplyMs, pauses)
+      : addRunningTime(restart.to, RESTART_PAUSE_MS, pauses)
+  const hasOutage = history
+    .outages(hold.process)
+    .filter((fault) => restart === undefined || !intersects(fault, restart))
+    .some(({ from, to }) => from <= noticedAt && to + RECONNECT_MS >= removal.from)
+  // Renewals fail while a server restarts, which the pause allows for.
+  const isBlocked =
+    hasOutage || (restart === undefined && hasFailedRenewal(history, hold, removal, noticedAt))
+  return isBlocked ? deadline : Math.min(noticedAt, deadline)
+}
+
+/** A lease is renewed after each third of its TTL. A fixed one is checked as often as a default one is renewed. */
+function nextRenewalDueAt({ config }: History, hold: Hold, removal: Span): number {
+  const { watched, grants } = hold.ownership
+  const [firstGrant, ...reentries] = grants
+  // The holder sends nothing before it has received the lock.
+  const startAt = Math.max(removal.to, firstGrant.to)
+  if (watched) return startAt + longestTtlOf(hold) / 3
+  // A nested call renews a fixed lease, and the period of the checks starts again when it has ended.
+  const reentryEnds = reentries.map(({ attempt, to }) => attempt.hold?.released?.at ?? to)
+  return Math.max(startAt, ...reentryEnds) + config.watchdogMs / 3
+}
+
+/** A failed check leaves no event, so for a fixed lease, any renewal of its process that failed meanwhile counts. */
+function hasFailedRenewal(
+  history: History,
+  { ownership, process }: Hold,
+  removal: Span,
+  dueAt: number,
+): boolean {
+  if (ownership.failedRenewals.some((at) => at >= removal.from)) return true
+  const failures = ownership.watched ? [] : (history.failedRenewals.get(process) ?? [])
+  return failures.some((at) => at >= removal.from && at <= dueAt + history.config.watchdogMs / 3)
 }
 
 /**

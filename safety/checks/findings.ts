@@ -16,6 +16,8 @@ export const CHECKS = {
   overlap: 'no two owners hold a lock at once, and no semaphore exceeds its permits',
   server: 'every holder is recorded on the server',
   confirmed: 'no lock is granted before the required replicas have acknowledged it',
+  restart: 'no lock is granted within 2 s of a restart without data',
+  eviction: 'no lock is granted while its server keeps evicting locks',
   theft: 'no lease is reported as stolen unless a fault removed it',
   revival: 'a lost lease stays lost',
   canary: 'no other holder is in the critical section when a holder enters or leaves',

@@ -2,7 +2,7 @@
  * Mutual exclusion checks. Each worker believes that it holds a lock for a certain time span. These checks
  * compare that span with the spans of other workers and with the server's snapshots.
  */
-import { excusesOf, isExcused, removalsOf, type Excuse } from './excuses.js'
+import { excusesGrant, excusesOf, isExcused, removalsOf, type Excuse } from './excuses.js'
 import type { Finding } from './findings.js'
 import { intersection, type Span } from '../history/intervals.js'
 import type { Overlap } from './overlaps.js'
@@ -87,7 +87,9 @@ function findExplainingDataLoss(
   let missingPermits = 0
   let firstExcuse: Excuse | undefined
   for (const hold of holds) {
-    const excuses = excusesOf(history, hold).filter(({ from, to }) => from <= at && at < to)
+    const excuses = excusesOf(history, hold)
+      .filter(({ from, to }) => from <= at && at < to)
+      .filter((excuse) => holds.every((other) => other === hold || excusesGrant(history, excuse, other)))
     const permits = excuses.reduce((sum, excuse) => sum + excuse.permits, 0)
     missingPermits += Math.min(hold.attempt.permits, permits)
     firstExcuse ??= excuses[0]

@@ -5,9 +5,12 @@ import {
   evictRandomKeys,
   flushAll,
   removalContextForRedLockServer,
+  stopEvictions,
   type RemovalContext,
 } from './key-removal.js'
 import { REMOVAL_FAULT_NAMES } from '../checks/causes.js'
+import { READING_TTL_MS } from '../checks/lost-locks.js'
+import { now } from '../history/journal.js'
 import type { Fault, FaultContext } from './fault.js'
 
 const flush: Fault = {
@@ -18,15 +21,33 @@ const flush: Fault = {
   },
 }
 
+/** Twice as long as a process may take to notice evictions. */
+const EVICTION_MS = 3_000
+/** A round evicts nothing if the server frees its buffers just then. */
+const MAX_MISSES = 20
+
 const evict: Fault = {
   name: REMOVAL_FAULT_NAMES.evict,
   on: 'all',
   inject: async (context) => {
-    for (let round = 0; round < 3; round++) {
-      for (const { port, removal } of await chooseLossTargets(context)) await evictRandomKeys(port, removal)
-      await sleep(context.random.between(50, 400))
-    }
+    const targets = await chooseLossTargets(context)
+    await Promise.all(targets.map((target) => keepEvicting(target, context)))
+    // Each process refuses grants until its next reading.
+    await sleep(READING_TTL_MS)
   },
+}
+
+async function keepEvicting({ port, removal }: LossTarget, { random, record }: FaultContext): Promise<void> {
+  const evictedAt: number[] = []
+  // The time counts from the first eviction to the last, however long a busy machine takes for a round.
+  const spanMs = (): number => (evictedAt.at(-1) ?? 0) - (evictedAt[0] ?? 0)
+  for (let misses = 0; spanMs() < EVICTION_MS;) {
+    await sleep(random.between(100, 400))
+    if (await evictRandomKeys(port, removal)) evictedAt.push(now())
+    else if (++misses === MAX_MISSES) throw new Error(`the server on port ${String(port)} evicts no keys`)
+  }
+  record({ is: 'evicting', from: Math.min(...evictedAt), slots: removal.slots }, evictedAt.at(-1))
+  await stopEvictions(port)
 }
 
 interface LossTarget {

@@ -5,6 +5,7 @@
  * In production, an operator has to restore lost fencing counters and semaphore counters. The safety run
  * plays that role and restores them immediately, except for the counters of clock tokens.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { RespConnection } from '../../test/support/resp-connection.js'
 import { encode, type Value } from '../../test/support/resp.js'
 import type { RedisServer } from '../../test/support/server.js'
@@ -104,15 +105,27 @@ export async function flushAll(
     })
 }
 
-/** Flushes and kills a server, so that it restarts without its data. */
-export async function flushAndKill(server: RedisServer, removalContext: RemovalContext): Promise<void> {
+/** Flushes and kills a server, and starts it again after `downMs`. */
+export async function restartWithoutData(
+  server: RedisServer,
+  removalContext: RemovalContext,
+  downMs: number,
+): Promise<void> {
   // The pause keeps clients from writing between the flush and the kill.
   await flushAll(server.port, removalContext, 'restarted', [['CLIENT', 'PAUSE', CLIENT_PAUSE_MS, 'ALL']])
   await server.kill()
+  const killedAt = now()
+  await sleep(downMs)
+  const startedAt = now()
+  await server.start()
+  removalContext.record({ is: 'restarted', from: startedAt, killedAt })
 }
 
-/** Makes the server evict about half of its keys at random. */
-export async function evictRandomKeys(port: number, removalContext: RemovalContext): Promise<void> {
+/**
+ * Makes the server evict about half of its keys at random, and resolves to whether it evicted any. The policy stays
+ * `allkeys-random`. The memory limit does not, because evictions at other times could not be recorded.
+ */
+export async function evictRandomKeys(port: number, removalContext: RemovalContext): Promise<boolean> {
   const { specs, record, slots } = removalContext
   await using connection = await RespConnection.open(port)
   const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
@@ -126,8 +139,11 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
   // one of its locks as their hash tag.
   const fillerPrefix = `{${specs[0]?.name ?? ''}} filler `
   await connection.send('EVAL', FILL_SCRIPT, 1, fillerPrefix, FILLER_KEY_COUNT, FILLER_BYTES)
-  const usedBytes = /^used_memory:(\d+)/m.exec(String(await connection.send('INFO', 'memory')))?.[1]
-  const memoryLimitBytes = Number(usedBytes) - (FILLER_KEY_COUNT * FILLER_BYTES) / 2
+  const infoBefore = String(await connection.send('INFO'))
+  // What replicas have yet to receive does not count towards the limit.
+  const usedBytes =
+    infoNumber(infoBefore, 'used_memory') - infoNumber(infoBefore, 'mem_not_counted_for_evict')
+  const memoryLimitBytes = usedBytes - (FILLER_KEY_COUNT * FILLER_BYTES) / 2
   const votes = await readOwnersOnOtherServers(port, removalContext)
   const evictionSentAt = now()
   // Redis runs these pipelined commands without another client's command in between. It evicts keys only
@@ -136,8 +152,7 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
     ...snapshotCommands,
     ['CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random', 'maxmemory', memoryLimitBytes],
     ['PING'],
-    // With the evicting policy left in place, Holdfast would refuse all grants for the next 10 s.
-    ['CONFIG', 'SET', 'maxmemory-policy', 'noeviction', 'maxmemory', 0],
+    ['CONFIG', 'SET', 'maxmemory', 0],
     ...repairCommands,
     ...snapshotCommands,
   ])
@@ -166,6 +181,18 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
     })
   }
   await connection.send('EVAL', DELETE_FILLERS_SCRIPT, 1, fillerPrefix, FILLER_KEY_COUNT)
+  const infoAfter = String(await connection.send('INFO', 'stats'))
+  return infoNumber(infoAfter, 'evicted_keys') > infoNumber(infoBefore, 'evicted_keys')
+}
+
+/** Restores the policy `noeviction`. */
+export async function stopEvictions(port: number): Promise<void> {
+  await using connection = await RespConnection.open(port)
+  await connection.send('CONFIG', 'SET', 'maxmemory-policy', 'noeviction')
+}
+
+function infoNumber(info: string, field: string): number {
+  return Number(new RegExp(`^${field}:(\\d+)`, 'm').exec(info)?.[1])
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Faults for the independent servers of a red lock. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RedisServer } from '../../test/support/server.js'
-import { flushAndKill, removalContextForRedLockServer } from './key-removal.js'
+import { removalContextForRedLockServer, restartWithoutData } from './key-removal.js'
 import { pauseClients } from './client-pause.js'
 import type { WorkerNetwork } from '../runner/worker-network.js'
 import { restartWithData } from './clean-restart.js'
@@ -52,9 +52,8 @@ const restartEmpty = topologyFault(
   'one of five servers restarted without its data',
   async ({ servers }, context) => {
     const server = context.random.pick(servers)
-    await flushAndKill(server, removalContextForRedLockServer(context, server.port))
-    await sleep(context.random.between(0, 800))
-    await server.start()
+    const removalContext = removalContextForRedLockServer(context, server.port)
+    await restartWithoutData(server, removalContext, context.random.between(0, 800))
   },
 )
 

@@ -1,6 +1,6 @@
 /** Faults for a single Redis server. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { flushAndKill } from './key-removal.js'
+import { restartWithoutData } from './key-removal.js'
 import { pauseClients } from './client-pause.js'
 import { topologyFault, faultDurationMs } from './fault.js'
 
@@ -20,14 +20,8 @@ const restartServer = topologyFault(
   },
 )
 
-const restartEmpty = topologyFault(
-  'single',
-  'server restarted without its data',
-  async ({ server }, context) => {
-    await flushAndKill(server, context)
-    await sleep(context.random.between(0, 800))
-    await server.start()
-  },
+const restartEmpty = topologyFault('single', 'server restarted without its data', ({ server }, context) =>
+  restartWithoutData(server, context, context.random.between(0, 800)),
 )
 
 /** The faults that are specific to the `single` topology. */

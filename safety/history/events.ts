@@ -206,6 +206,13 @@ export type CoordinatorEvent =
       readonly slots?: Slots | undefined
     }
   /**
+   * A server that was gone at `killedAt` was started without its data at `from`, and accepted connections at the time
+   * of the event.
+   */
+  | { readonly is: 'restarted'; readonly from: number; readonly killedAt: number }
+  /** A server kept evicting random keys from `from` until the time of the event. */
+  | { readonly is: 'evicting'; readonly from: number; readonly slots?: Slots | undefined }
+  /**
    * The writes that a server accepted between `from` and the time of the event may have been lost, for the
    * reason `why`.
    */
@@ -330,6 +337,8 @@ export interface RunConfig {
   readonly clockTokens?: boolean | undefined
   /** All locks of the run, including the members of multi-locks. */
   readonly locks: readonly LockSpec[]
+  /** The workers' `lockWatchdogTimeout`. */
+  readonly watchdogMs: number
   /** The longest TTL that any lease may have. */
   readonly longestTtlMs: number
   readonly commandTimeoutMs: number

@@ -142,6 +142,12 @@ export interface Wipe extends ServerLoss {
   readonly why: RemovalCause
 }
 
+/** A restart without data. The span lasts from the start of the new process until it accepted connections. */
+export interface Restart extends Span {
+  /** A time at which the old process was gone. */
+  readonly killedAt: number
+}
+
 /** A period during which a server accepted writes that may later have been lost, typically in a failover. */
 export interface Rollback extends ServerLoss {
   /**
@@ -202,6 +208,9 @@ export class History {
   readonly slowPolls: Span[] = []
   readonly removals: Removal[] = []
   readonly #wipes: Wipe[] = []
+  readonly restarts: Restart[] = []
+  /** The periods in which a server kept evicting random keys. */
+  readonly evictions: ServerLoss[] = []
   readonly rollbacks: Rollback[] = []
   /**
    * The failovers and crashes that may have lost releases, but no acquisitions. A lost release keeps a lock
@@ -214,6 +223,8 @@ export class History {
   readonly waitReplies = new Map<string, WaitReply[]>()
   /** The numbers of in-sync replicas that primaries reported to each worker, keyed by worker number. */
   readonly replicaCounts = new Map<string, ReplicaCount[]>()
+  /** For each process, the times at which a renewal of any lease failed. */
+  readonly failedRenewals = new Map<string, number[]>()
   readonly latches: (LatchEvent & { readonly t: number })[] = []
   readonly semaphores: (SemaphoreEvent & { readonly t: number })[] = []
   readonly handOvers: (HandOverEvent & { readonly t: number; readonly process: string })[] = []
@@ -270,6 +281,11 @@ export class History {
     return spans
   }
 
+  /** Returns the spans in which a process, the coordinator or a server stalled, however briefly. */
+  pauses(process: string): readonly Span[] {
+    return [...this.stalls(process), ...this.stalls('world'), ...this.slowPolls]
+  }
+
   /** Returns the faults that may affect a process. */
   faultsOn(process: string): readonly FaultSpan[] {
     return this.faults.filter(({ on }) => on === null || on === process)
@@ -289,6 +305,11 @@ export class History {
   /** The flushes, evictions and restarts without data on the server that has this key. */
   wipesOf(key: string): readonly Wipe[] {
     return this.#wipes.filter((wipe) => affectsKey(wipe, key))
+  }
+
+  /** Returns the periods in which the server that stores `key` kept evicting keys. */
+  evictionsOf(key: string): readonly ServerLoss[] {
+    return this.evictions.filter((eviction) => affectsKey(eviction, key))
   }
 
   /** Returns the outermost call that encloses `attempt`. */
@@ -397,6 +418,7 @@ export class History {
         break
       case 'renewal-failed':
         hold.ownership.failedRenewals.push(t)
+        append(this.failedRenewals, hold.process, t)
         break
       case 'extend':
         hold.ownership.ttls.push(entry.ttlMs)
@@ -496,6 +518,12 @@ export class History {
         break
       case 'wiped':
         this.#wipes.push({ from: entry.from, to: t, why: entry.why, slots: entry.slots })
+        break
+      case 'restarted':
+        this.restarts.push({ from: entry.from, to: t, killedAt: entry.killedAt })
+        break
+      case 'evicting':
+        this.evictions.push({ from: entry.from, to: t, slots: entry.slots })
         break
       case 'rolled-back':
         this.#addRollback(entry)

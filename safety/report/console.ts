@@ -22,7 +22,7 @@ export function printChecks(
   findings: readonly Finding[],
 ): { passed: number; failed: number } {
   const counts = { passed: 0, failed: 0 }
-  const skippedChecks = inapplicableChecks(history.config)
+  const skippedChecks = inapplicableChecks(history)
   for (const check of Object.keys(CHECKS) as Check[]) {
     const checkFindings = findings.filter((finding) => finding.check === check)
     if (checkFindings.length === 0 && skippedChecks.includes(check)) {

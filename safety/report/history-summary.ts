@@ -22,6 +22,6 @@ export function summariseHistory(history: History): HistorySummary {
     holdCount: sections + nested,
     overlaps: overlapsOf(history),
     causes: summariseCauses(history),
-    inapplicableChecks: inapplicableChecks(history.config),
+    inapplicableChecks: inapplicableChecks(history),
   }
 }

@@ -100,6 +100,7 @@ export class Scenario {
     const locks = withMembers(this.#specs)
     const config = {
       locks,
+      watchdogMs: TTL,
       longestTtlMs: 5_000,
       commandTimeoutMs: 800,
       renewalReplyMs: 150,
