@@ -239,6 +239,8 @@ function causeOfLostGrant(history: History, grant: Grant, rollback: Rollback): C
   if (confirmation === 'short' || rollback.why === 'unconfirmed') return undefined
   const mayBeMissing = confirmation === 'alone' || confirmation < (history.config.replicas ?? 0)
   if (mayBeMissing && CAUSES[rollback.why].losesGrants && grant.to >= rollback.from) return rollback.why
+  // With a witness, a grant before the write-off had to wait for the promoted replica.
+  if (rollback.why === 'written-off') return undefined
   // 'alone' means that the primary had reported no replicas, so the worker did not wait for replication. A
   // replica may then have reconnected and become primary before it received the acquisition.
   return confirmation === 'alone' && history.config.acks !== undefined ? 'uncounted' : undefined

@@ -1,8 +1,12 @@
 /** Faults for Redis Cluster nodes and slots. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { slotOf } from '../../src/stores/redis/clients/slot.js'
+import { eventually } from '../../test/support/eventually.js'
 import type { Migration } from '../../test/support/migration.js'
-import { restoreFullSyncSpeed, slowDownFullSync } from './full-sync.js'
+import { WRITE_OFF_MS } from '../checks/causes.js'
+import { READING_TTL_MS } from '../checks/lost-locks.js'
+import { parseClusterContact } from '../runner/witness-replies.js'
+import { finishFullSync, holdBackSnapshots } from './full-sync.js'
 import { ISOLATED_PRIMARY_FAULT_NAME, isolateAndReplace } from './isolated-primary.js'
 import { now } from '../history/journal.js'
 import { pauseClients } from './client-pause.js'
@@ -22,6 +26,7 @@ const HALF_MIGRATED_LOCK_COUNT = 4
  * replica might be unable to win the election to replace it.
  */
 const MIN_FAILOVER_GAP_MS = 6_000
+const WRITE_OFF_TIMEOUT_MS = 30_000
 
 const killPrimary = topologyFault('cluster', 'primary killed, restarted later', async (topology, context) => {
   const { servers } = topology
@@ -174,25 +179,32 @@ const rollingRestart = topologyFault(
 )
 
 /**
- * Restarts a primary's only replica without its data. While the replica resynchronises, the library must
- * grant locks without waiting for the replica to acknowledge them.
+ * Restarts a primary's only replica without its data. The fault lasts until the cluster has written the replica off.
+ * For the rest of the sync, the library must grant locks without it.
  */
 const restartReplicaEmpty = topologyFaultWithRecovery(
   'cluster',
   'replica restarted without its data, then a full sync',
   {
-    inject: async ({ servers }, context) => {
+    inject: async (topology, context) => {
+      const { servers } = topology
       const slot = randomLockSlot(context)
       const [replica] = await servers.replicasOf(slot)
-      await slowDownFullSync(await servers.primaryOf(slot))
+      const primary = await servers.primaryOf(slot)
+      topology.syncingSlot = slot
+      await holdBackSnapshots(primary)
       await replica?.kill()
       await replica?.start()
+      // Each process counts from the reading in which it first misses the replica.
+      const writeOffAt = now() + READING_TTL_MS + WRITE_OFF_MS
+      const isWrittenOff = async (): Promise<boolean> =>
+        (parseClusterContact(await primary.send('CLUSTER', 'NODES'))?.at ?? -Infinity) >= writeOffAt
+      await eventually(isWrittenOff, 'the other primaries to answer', WRITE_OFF_TIMEOUT_MS)
+      await sleep(READING_TTL_MS)
     },
-    settle: async ({ servers }) => {
-      for (const { from: slot, primary } of await servers.ranges()) {
-        await servers.waitForReplica(slot)
-        await restoreFullSyncSpeed(primary)
-      }
+    settle: async ({ servers, syncingSlot }, context) => {
+      await finishFullSync(context, await servers.primaryOf(syncingSlot), 1)
+      await servers.waitForReplica(syncingSlot)
     },
   },
 )

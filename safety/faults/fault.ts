@@ -23,8 +23,8 @@ export interface FaultContext {
   readonly watchdogMs: number
   /** Force-releases every lock except multi-locks and red locks, and records the removed holders. */
   forceReleaseAll(): Promise<void>
-  /** Injects a further fault, which has its own time span in the history. */
-  inject(fault: Fault): Promise<void>
+  /** Records the time that `work` takes as a further fault on all workers. */
+  recordAsFault(name: string, work: () => Promise<void>): Promise<void>
   readonly record: RecordEvent
 }
 

@@ -1,23 +1,28 @@
 /** Forces slow full resynchronisations of Redis replicas, as with a large data set. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../../test/support/eventually.js'
 import type { RedisServer } from '../../test/support/server.js'
+import { now } from '../history/journal.js'
+import type { FaultContext } from './fault.js'
+import { SyncProgress } from './sync-progress.js'
 
 /**
- * How long a slowed full sync waits before its snapshot. It is longer than any lease. If the library wrongly waits
- * for a syncing replica, locks stay unavailable for long enough to fail the `regrant` check.
+ * How long the snapshot is held back after the fault has ended. It is longer than any lease. If the library wrongly
+ * waits for a syncing replica, locks stay unavailable for long enough to fail the `regrant` check.
  */
-const SNAPSHOT_DELAY_SECONDS = 8
+const SNAPSHOT_DELAY_MS = 8_000
 /** Lets writes arrive during the snapshot. */
 const MAX_DELAY_PER_KEY_MICROSECONDS = 1_000
 /** Limits the sum of the delays, because a busy run has tens of thousands of keys. */
 const MAX_TOTAL_DELAY_MICROSECONDS = 10_000_000
 const FULL_SYNC_TIMEOUT_MS = 90_000
+const POLL_MS = 20
 
 /**
  * Forces all replicas to resynchronise fully. Resolves when the sync has started and no replica is online.
  */
 export async function forceFullSync(primary: RedisServer): Promise<void> {
-  await slowDownFullSync(primary)
+  await holdBackSnapshots(primary)
   // A new replication ID rules out a partial sync.
   await primary.send('DEBUG', 'CHANGE-REPL-ID')
   await primary.send('CLIENT', 'KILL', 'TYPE', 'replica')
@@ -28,22 +33,9 @@ export async function forceFullSync(primary: RedisServer): Promise<void> {
   await eventually(hasSyncStarted, 'the replicas to start a full sync')
 }
 
-/** Waits until `replicaCount` replicas have received their snapshot, which the primary then lists as online. */
-export async function waitForSnapshots(primary: RedisServer, replicaCount: number): Promise<void> {
-  const areOnline = async (): Promise<boolean> =>
-    String(await primary.send('INFO', 'replication')).split('state=online').length > replicaCount
-  await eventually(areOnline, 'the replicas to receive their snapshots', FULL_SYNC_TIMEOUT_MS)
-}
-
-/** Waits until `replicaCount` replicas are online again, then restores the normal sync speed. */
-export async function waitForFullSync(primary: RedisServer, replicaCount: number): Promise<void> {
-  await waitForSnapshots(primary, replicaCount)
-  await restoreFullSyncSpeed(primary)
-}
-
-/** Configures a primary so that each later full sync takes more than `SNAPSHOT_DELAY_SECONDS`. */
-export async function slowDownFullSync(primary: RedisServer): Promise<void> {
-  await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', SNAPSHOT_DELAY_SECONDS)
+/** Configures a primary so that no full sync gets its snapshot until {@link finishFullSync}, and then slowly. */
+export async function holdBackSnapshots(primary: RedisServer): Promise<void> {
+  await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', FULL_SYNC_TIMEOUT_MS / 1_000)
   const keyCount = Number(await primary.send('DBSIZE'))
   const delayPerKey = Math.min(
     MAX_DELAY_PER_KEY_MICROSECONDS,
@@ -52,23 +44,37 @@ export async function slowDownFullSync(primary: RedisServer): Promise<void> {
   await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', delayPerKey)
 }
 
-/** Restores the normal sync speed, and resolves when the replicas also have the writes made during the sync. */
-export async function restoreFullSyncSpeed(primary: RedisServer): Promise<void> {
+/**
+ * Lets a full sync go on after a delay, and resolves when all replicas have caught up: promoting one earlier would
+ * lose writes. Only the time in which the library may wait for these replicas is recorded as a fault.
+ */
+export async function finishFullSync(
+  context: FaultContext,
+  primary: RedisServer,
+  replicaCount: number,
+): Promise<void> {
+  const sendSnapshots = async (): Promise<void> => {
+    await sleep(SNAPSHOT_DELAY_MS)
+    await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', 0)
+  }
+  await Promise.all([sendSnapshots(), followSync(context, primary, replicaCount)])
   await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', 0)
-  await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', 0)
-  await waitForCatchUp(primary)
 }
 
-/**
- * Waits until all replicas have reached the primary's offset. A replica is listed as online as soon as its
- * snapshot is sent, and promoting it then would lose all later writes.
- */
-async function waitForCatchUp(primary: RedisServer): Promise<void> {
-  const readReplicationInfo = async (): Promise<string> => String(await primary.send('INFO', 'replication'))
-  const primaryOffset = Number(/^master_repl_offset:(\d+)/m.exec(await readReplicationInfo())?.[1])
-  const haveCaughtUp = async (): Promise<boolean> =>
-    [...(await readReplicationInfo()).matchAll(/,offset=(\d+)/g)].every(
-      ([, offset]) => Number(offset) >= primaryOffset,
-    )
-  await eventually(haveCaughtUp, 'the replicas to catch up', FULL_SYNC_TIMEOUT_MS)
+async function followSync(context: FaultContext, primary: RedisServer, replicaCount: number): Promise<void> {
+  const { name, replication } = context.topology
+  const progress = new SyncProgress({ acks: replication?.acks, hasWitness: name !== 'replicas' })
+  const endAt = now() + FULL_SYNC_TIMEOUT_MS
+  const pollWhile = async (delaysWrites: boolean): Promise<void> => {
+    while (progress.caughtUp < replicaCount && progress.delaysWrites === delaysWrites) {
+      if (now() > endAt) throw new Error('the replicas did not finish their full sync')
+      await sleep(POLL_MS)
+      progress.observe(String(await primary.send('INFO', 'replication')), now())
+    }
+  }
+  while (progress.caughtUp < replicaCount) {
+    await pollWhile(false)
+    if (progress.caughtUp < replicaCount)
+      await context.recordAsFault('replicas load their snapshots', () => pollWhile(true))
+  }
 }

@@ -4,7 +4,7 @@ import { eventually } from '../../test/support/eventually.js'
 import { startProxy } from '../../test/support/proxy.js'
 import { waitForReplicas, type Replicas } from '../../test/support/replicas.js'
 import type { RedisServer } from '../../test/support/server.js'
-import { waitForFullSync, waitForSnapshots, forceFullSync } from './full-sync.js'
+import { finishFullSync, forceFullSync } from './full-sync.js'
 import { now } from '../history/journal.js'
 import { restartWithData } from './clean-restart.js'
 import {
@@ -129,21 +129,13 @@ const demotePrimary = topologyFault(
   },
 )
 
-/** The end of a full sync. Grants and renewals wait for the replicas again, which confirm nothing until they have caught up. */
-const loadSnapshots = topologyFault('replicas', 'replicas load their snapshots', ({ servers }) =>
-  waitForFullSync(servers.primary, servers.replicas.length),
-)
-
 /**
  * Forces all replicas into a full sync, during which locks must still be granted. The next fault waits for
  * the sync to end.
  */
 const fullSync = topologyFaultWithRecovery('replicas', 'all replicas forced into a full sync', {
   inject: ({ servers }) => forceFullSync(servers.primary),
-  settle: async ({ servers }, context) => {
-    await waitForSnapshots(servers.primary, 1)
-    await context.inject(loadSnapshots)
-  },
+  settle: ({ servers }, context) => finishFullSync(context, servers.primary, servers.replicas.length),
 })
 
 /** A rolling restart: restart the replicas, fail over to one of them, then restart the old primary. */

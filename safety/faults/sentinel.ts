@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../../test/support/eventually.js'
 import { PRIMARY_NAME } from '../../test/support/sentinel.js'
 import type { RedisServer } from '../../test/support/server.js'
-import { restoreFullSyncSpeed, slowDownFullSync } from './full-sync.js'
+import { finishFullSync, holdBackSnapshots } from './full-sync.js'
 import { ISOLATED_PRIMARY_FAULT_NAME, isolateAndReplace } from './isolated-primary.js'
 import { now } from '../history/journal.js'
 import { pauseClients } from './client-pause.js'
@@ -16,7 +16,10 @@ import {
   killIsolatedPrimary,
   type FaultContext,
 } from './fault.js'
-import { MIN_REPLICAS, type SentinelTopology } from '../topologies/sentinel.js'
+import { READING_TTL_MS } from '../checks/lost-locks.js'
+import { parseSentinelFields, parseSentinelReplicas } from '../runner/witness-replies.js'
+import { MIN_REPLICAS, SENTINEL_QUORUM, type SentinelTopology } from '../topologies/sentinel.js'
+import { REPLICA_COUNT } from '../topologies/topology.js'
 
 const STABILISE_TIMEOUT_MS = 60_000
 
@@ -64,8 +67,8 @@ async function followPrimary({ servers }: SentinelTopology, server: RedisServer)
 }
 
 /**
- * Restarts one replica without its data. The other replica keeps acknowledging grants. Grants must not wait
- * for the restarted replica while it is syncing.
+ * Restarts one replica without its data. The other replica keeps acknowledging grants. The fault lasts until the
+ * Sentinels have seen the restart, and grants must not wait for the rest of the sync.
  */
 const restartReplicaEmpty = topologyFaultWithRecovery(
   'sentinel',
@@ -75,19 +78,35 @@ const restartReplicaEmpty = topologyFaultWithRecovery(
       const { servers } = topology
       const primary = await servers.primary()
       const replica = context.random.pick(servers.data.filter((server) => server !== primary))
-      await slowDownFullSync(primary)
+      await holdBackSnapshots(primary)
       await whileHiddenFromWorkers(context, replica, async () => {
         await replica.kill()
         await replica.start()
         await followPrimary(topology, replica)
       })
+      await waitUntilSentinelsKnow(topology, replica)
+      await sleep(READING_TTL_MS)
     },
-    settle: async (topology) => {
+    settle: async (topology, context) => {
+      await finishFullSync(context, await topology.servers.primary(), REPLICA_COUNT)
       await waitUntilStable(topology)
-      await restoreFullSyncSpeed(await topology.servers.primary())
     },
   },
 )
+
+/** Sentinels ask a replica for its state only every 10 s, and until then take a restarted one for promotable. */
+async function waitUntilSentinelsKnow({ servers }: SentinelTopology, replica: RedisServer): Promise<void> {
+  const runId = /^run_id:(\w+)/m.exec(String(await replica.send('INFO', 'server')))?.[1]
+  const doEnoughKnow = async (): Promise<boolean> => {
+    const replies = await Promise.all(
+      servers.sentinels.map((sentinel) => sentinel.send('SENTINEL', 'REPLICAS', PRIMARY_NAME)),
+    )
+    return (
+      replies.flatMap(parseSentinelReplicas).filter(({ runid }) => runid === runId).length >= SENTINEL_QUORUM
+    )
+  }
+  await eventually(doEnoughKnow, 'the Sentinels to notice the restart', STABILISE_TIMEOUT_MS)
+}
 
 /** A rolling restart: the Sentinels, the replicas, then the old primary after a failover. */
 const rollingRestart = topologyFault(
@@ -223,8 +242,7 @@ async function waitUntilStable({ servers }: SentinelTopology): Promise<void> {
 }
 
 async function readPrimaryFlags(sentinel: RedisServer): Promise<string | undefined> {
-  const fields = (await sentinel.send('SENTINEL', 'MASTER', PRIMARY_NAME)) as readonly string[]
-  return fields[fields.indexOf('flags') + 1]
+  return parseSentinelFields(await sentinel.send('SENTINEL', 'MASTER', PRIMARY_NAME))['flags']
 }
 
 /** The faults that are specific to the `sentinel` topology. */

@@ -242,6 +242,17 @@ export type CoordinatorEvent =
     }
   /** A primary reported to a worker that `inStep` replicas are in sync. */
   | { readonly is: 'replicas'; readonly seat: number; readonly way: number; readonly inStep: number }
+  /**
+   * A Sentinel, or the primary of `slots` in a cluster, gave a worker grounds to write off a replica that had stopped
+   * following its primary by the time `stoppedBy`.
+   */
+  | {
+      readonly is: 'write-off'
+      readonly seat: number
+      readonly way: number
+      readonly stoppedBy: number
+      readonly slots?: Slots | undefined
+    }
   /** A worker process exited. `killed` says whether the coordinator killed it. */
   | {
       readonly is: 'gone'
@@ -316,6 +327,8 @@ export interface RunConfig {
    * the promoted replica. @defaultValue false
    */
   readonly hasWitness?: boolean | undefined
+  /** How many servers must give grounds to write off a replica. @defaultValue 1 */
+  readonly writeOffQuorum?: number | undefined
   /** How many replicas each healthy primary has. */
   readonly replicas?: number | undefined
   /**

@@ -1,12 +1,6 @@
 /** Indexes the events of a run into calls, holds, faults and server snapshots for the checks. */
 import { slotOf } from '../../src/stores/redis/clients/slot.js'
-import {
-  CAUSES,
-  WRITE_OFF_MS,
-  REMOVAL_FAULT_NAMES,
-  type RemovalCause,
-  type RollbackCause,
-} from '../checks/causes.js'
+import { CAUSES, REMOVAL_FAULT_NAMES, type RemovalCause, type RollbackCause } from '../checks/causes.js'
 import type {
   Entry,
   SharedObjectEvent,
@@ -18,7 +12,7 @@ import type {
   RunConfig,
   Votes,
 } from './events.js'
-import { isLongStall, type Span } from './intervals.js'
+import { intersects, isLongStall, type Span } from './intervals.js'
 import type { LockSpec } from '../workloads/lock-specs.js'
 
 /** One acquire call and its outcome. */
@@ -249,6 +243,7 @@ export class History {
    * so each entry is a violation.
    */
   readonly revived: { readonly hold: Hold; readonly at: number }[] = []
+  readonly #writeOffs: Extract<Entry, { readonly is: 'write-off' }>[] = []
   readonly #ownerships = new Map<string, Ownership>()
   readonly #stalls = new Map<string, Span[]>()
   readonly #disruptions = new Map<string, readonly Span[]>()
@@ -535,6 +530,9 @@ export class History {
       case 'replicas':
         append(this.replicaCounts, String(entry.seat), { at: t, way: entry.way, inStep: entry.inStep })
         break
+      case 'write-off':
+        this.#writeOffs.push(entry)
+        break
       case 'gone':
         this.exits.set(entry.who, { at: t, killed: entry.killed, how: entry.how })
         if (this.config.releasesOnExit === true) this.#endHoldsWithProcess(entry)
@@ -564,13 +562,24 @@ export class History {
     if (this.config.hasWitness === true) {
       this.rollbacks.push({ ...rollback, why: 'unconfirmed' })
       // Only the writes between the write-off and the promotion can lack the new primary's confirmation.
-      const writtenOff = { from: from + WRITE_OFF_MS, to: rollback.takeoverAt }
+      const writtenOff = { from: this.#writtenOffAt(rollback), to: rollback.takeoverAt }
       if (writtenOff.from < writtenOff.to)
         this.rollbacks.push({ ...rollback, ...writtenOff, why: 'written-off' })
       return
     }
     const onlyUndoesReleases = 'onlyUndoesReleases' in CAUSES[rollback.why]
     ;(onlyUndoesReleases ? this.undoneReleases : this.rollbacks).push(rollback)
+  }
+
+  /** Returns when enough witnesses had written off a replica that stopped at `from`, or `Infinity` if they had not. */
+  #writtenOffAt({ from, slots }: ServerLoss): number {
+    const writeOffs = this.#writeOffs.filter(
+      (writeOff) => writeOff.stoppedBy >= from && shareSlots(writeOff.slots, slots),
+    )
+    const firstOfEachServer = [...Map.groupBy(writeOffs, ({ way }) => way).values()].map(
+      ([first]) => first?.t,
+    )
+    return firstOfEachServer[(this.config.writeOffQuorum ?? 1) - 1] ?? Infinity
   }
 
   #addFaultSpan({ id, fault, on, t }: Extract<Entry, { readonly is: 'fault' }>, to: number): void {
@@ -582,6 +591,11 @@ function affectsKey({ slots }: ServerLoss, key: string): boolean {
   if (slots === undefined) return true
   const slot = slotOf(key)
   return slots.some(({ from, to }) => from <= slot && slot <= to)
+}
+
+function shareSlots(left: Slots | undefined, right: Slots | undefined): boolean {
+  if (left === undefined || right === undefined) return true
+  return left.some((range) => right.some((other) => intersects(range, other)))
 }
 
 function append<T>(lists: Map<string, T[]>, key: string, item: T): void {

@@ -1,9 +1,19 @@
 /**
  * Observes the Redis replies on a worker's connections. It records the result of each WAIT command together
- * with the grants that the command covers. It also records the replica counts that primaries report.
+ * with the grants that the command covers. It also records the replica counts that primaries report, and what
+ * witnesses say about replicas.
  */
 import type { Reply } from '../../test/support/proxy.js'
-import type { CoordinatorEvent } from '../history/events.js'
+import { WRITE_OFF_MS } from '../checks/causes.js'
+import type { CoordinatorEvent, Slots } from '../history/events.js'
+import { now } from '../history/journal.js'
+import {
+  parseClusterContact,
+  parseSentinelFields,
+  parseSentinelReplicas,
+  writesOffReplica,
+  type SentinelFields,
+} from './witness-replies.js'
 
 /**
  * Identifies one proxy. Each worker has a proxy for every server: `seat` is the worker's number, and `way` is
@@ -35,6 +45,8 @@ export class ReplicationObserver {
    */
   readonly #ownersOfShortWait = new Map<number, readonly string[]>()
   readonly #hasWitness: boolean
+  /** This Sentinel's last reply to `SENTINEL MASTER`. */
+  #primary: SentinelFields = {}
 
   /** A witness may write off a replica that the primary still lists, but never a prompt one. */
   constructor(proxy: ProxyId, record: (event: CoordinatorEvent) => void, hasWitness = false) {
@@ -50,6 +62,19 @@ export class ReplicationObserver {
     else if (name.startsWith('EVAL') && isGrant(value)) this.#recordGrant(connection, argv)
     else if (name === 'INFO' && (argv[1] ?? 'replication') === 'replication')
       this.#recordReplicaCount(String(value))
+    else if (name === 'SENTINEL' || name === 'CLUSTER') this.#observeWitness(argv[1]?.toUpperCase(), value)
+  }
+
+  #observeWitness(subcommand: string | undefined, value: Reply['value']): void {
+    if (subcommand === 'MASTER') this.#primary = parseSentinelFields(value)
+    if (subcommand === 'REPLICAS' && writesOffReplica(this.#primary, parseSentinelReplicas(value)))
+      this.#recordWriteOff(now())
+    const contact = subcommand === 'NODES' ? parseClusterContact(value) : undefined
+    if (contact !== undefined) this.#recordWriteOff(contact.at, contact.slots)
+  }
+
+  #recordWriteOff(contactAt: number, slots?: Slots): void {
+    this.#record({ is: 'write-off', ...this.#proxyId, stoppedBy: contactAt - WRITE_OFF_MS, slots })
   }
 
   #recordGrant(connection: number, argv: readonly string[]): void {

@@ -18,6 +18,8 @@ export class ClusterTopology implements Topology {
   readonly servers: TestCluster
   /** When each node last took over in a planned failover. */
   readonly tookOverAt = new Map<RedisServer, number>()
+  /** A slot of the primary whose replica was last forced into a full sync. */
+  syncingSlot = 0
   readonly #admins: ReadonlyMap<RedisServer, RedisAdmin>
 
   private constructor(servers: TestCluster, replication: Replication | undefined) {

@@ -182,24 +182,22 @@ function witnessedPlan(
 ): Pick<TopologyPlan, 'own' | 'short' | 'tuning' | 'hasWitness'> {
   return {
     hasWitness: true,
-    own: Object.fromEntries(Object.entries(faults).map(([key, fault]) => [key, includingRecovery(fault)])),
+    own: Object.fromEntries(Object.entries(faults).map(([key, fault]) => [key, withRecount(fault)])),
     short: Object.values(faults)
       .filter((fault) => fault.settle === undefined)
-      .map(includingRecovery),
+      .map(withRecount),
     tuning: { ...REDIS_TUNING, watchdogMs: WITNESSED_WATCHDOG_MS },
   }
 }
 
-/** Grants pause until a missing replica is written off or has recovered, so the fault lasts until then. */
-function includingRecovery(fault: Fault): Fault {
+/** Keeps the next fault away until the workers count every replica again. */
+function withRecount(fault: Fault): Fault {
   return {
-    name: fault.name,
-    on: fault.on,
-    inject: async (context, victim) => {
-      await fault.inject(context, victim)
+    ...fault,
+    settle: async (context) => {
       await fault.settle?.(context)
+      await sleep(RECOUNT_MS)
     },
-    settle: () => sleep(RECOUNT_MS),
   }
 }
 

@@ -19,6 +19,8 @@ const ROLE_POLL_MS = 20
 /** A server that does not reply within this time has an unknown role. */
 const ROLE_TIMEOUT_MS = 150
 const SNAPSHOT_TIMEOUT_MS = 500
+/** How many of the three Sentinels it takes to write off a replica. */
+export const SENTINEL_QUORUM = 2
 export const MIN_REPLICAS = 1
 /** Makes a primary reject writes at most two seconds after it loses its replicas. */
 const MIN_REPLICAS_ARGS = ['--min-replicas-to-write', String(MIN_REPLICAS), '--min-replicas-max-lag', '2']

@@ -102,20 +102,38 @@ test('only a run with calm periods must have judged the wait of a writer', () =>
 })
 
 describe('with a witness and no options,', () => {
-  /** The replicas miss everything from 100 on. A is granted the lock without them, and B by the new primary. */
-  const failedChecks = (grantedAt: number, takeoverAt: number) =>
-    new Scenario(undefined, { acks: 'default', replicas: 2, hasWitness: true })
-      .replicaCount(grantedAt - 5, 0)
-      .grant(grantedAt, '1.1#1', A)
-      .coordinator(grantedAt + 200, { is: 'rolled-back', from: 100, why: 'split', takeoverAt })
-      .coordinator(grantedAt + 290, { is: 'replicas', seat: 2, way: 0, inStep: 2 })
-      .waited(grantedAt + 299, B, [2, 2])
-      .grant(grantedAt + 300, '2.1#1', B).failedChecks
+  /** The replicas miss everything from 100 on. A is granted the lock without them at 2,500, and B by the new primary. */
+  const lostGrant = (takeoverAt = 2_600, writeOffQuorum = 1): Scenario =>
+    new Scenario(undefined, { acks: 'default', replicas: 2, hasWitness: true, writeOffQuorum })
+      .replicaCount(2_495, 0)
+      .grant(2_500, '1.1#1', A)
+      .coordinator(2_700, { is: 'rolled-back', from: 100, why: 'split', takeoverAt, slots: ALL_SLOTS })
+      .coordinator(2_790, { is: 'replicas', seat: 2, way: 0, inStep: 2 })
+      .waited(2_799, B, [2, 2])
+      .grant(2_800, '2.1#1', B)
+  const ALL_SLOTS = [{ from: 0, to: 16_383 }]
+  const writeOff = { is: 'write-off', seat: 1, way: 0, stoppedBy: 400 } as const
 
   test('a lost grant is excused only between the write-off of a replica and its promotion', () => {
-    expect(failedChecks(2_500, 2_600)).toEqual([])
-    expect(failedChecks(1_900, 2_050)).toEqual(['overlap'])
-    expect(failedChecks(2_500, 100)).toEqual(['overlap'])
+    expect(lostGrant().coordinator(2_400, writeOff).overlaps).toMatchObject([{ why: 'written-off' }])
+    expect(lostGrant().coordinator(2_550, writeOff).failedChecks).toEqual(['overlap'])
+    expect(lostGrant(100).coordinator(2_400, writeOff).failedChecks).toEqual(['overlap'])
+  })
+
+  test('a replica that no witness has written off excuses nothing, however long it has been silent', () => {
+    expect(lostGrant().failedChecks).toEqual(['overlap'])
+  })
+
+  test('a write-off excuses nothing if its grounds are too old, or concern another shard', () => {
+    expect(lostGrant().coordinator(2_400, { ...writeOff, stoppedBy: 90 }).failedChecks).toEqual(['overlap'])
+    expect(lostGrant().coordinator(2_400, { ...writeOff, slots: [] }).failedChecks).toEqual(['overlap'])
+    expect(lostGrant().coordinator(2_400, { ...writeOff, slots: ALL_SLOTS }).failedChecks).toEqual([])
+  })
+
+  test('one Sentinel of three writes off no replica', () => {
+    const afterOne = (): Scenario => lostGrant(2_600, 2).coordinator(2_300, writeOff)
+    expect(afterOne().coordinator(2_400, writeOff).failedChecks).toEqual(['overlap'])
+    expect(afterOne().coordinator(2_400, { ...writeOff, way: 1 }).failedChecks).toEqual([])
   })
 
   test('a grant must have waited for every prompt replica', () => {

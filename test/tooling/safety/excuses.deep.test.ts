@@ -131,8 +131,35 @@ describe('after a forced release, the safety checker', () => {
     expect(forced(590).failedChecks).toEqual(['overlap'])
   })
 
-  test('gives the holder until its deadline to notice the loss when no watchdog renews the lease', () => {
-    expect(forced(990, true).failedChecks).toEqual([])
+  test('gives the holder of a fixed lease until the reply to its next check', () => {
+    expect(forced(580, true).failedChecks).toEqual([])
+    expect(forced(590, true).failedChecks).toEqual(['overlap'])
+  })
+
+  test('expects that check after a third of `lockWatchdogTimeout`, however long the fixed lease is', () => {
+    const scenario = new Scenario()
+      .grantWith(10, '1.1#1', { owner: A, leased: true, ttlMs: 5_000, until: 4_950 })
+      .coordinator(100, { is: 'forced', why: 'forced', from: 99, lock: LOCK, fields: [A] })
+    expect(scenario.seen(570, null).failedChecks).toEqual([])
+    expect(scenario.seen(590, null).failedChecks).toEqual(['server'])
+  })
+
+  test('counts the time until that check from the end of a nested call', () => {
+    const nested = (noticedAt: number): Scenario =>
+      forced(noticedAt, true).grantWith(50, '1.1#2', { owner: A, parent: '1.1#1' }).release(300, '1.1#2')
+    expect(nested(780).failedChecks).toEqual([])
+    expect(nested(790).failedChecks).toEqual(['overlap'])
+  })
+
+  test("takes another lease's failed renewal for a failed check, but only in that process and at that time", () => {
+    const failed = (call: string, at: number, leased?: true): Scenario =>
+      forced(990, leased)
+        .grantWith(5, call, { owner: C, lock: 'other' })
+        .call(at, call, { is: 'renewal-failed' })
+    expect(failed('1.1#2', 670, true).failedChecks).toEqual([])
+    expect(failed('1.1#2', 50, true).failedChecks).toEqual(['overlap'])
+    expect(failed('3.1#1', 670, true).failedChecks).toEqual(['overlap'])
+    expect(failed('1.1#2', 670).failedChecks).toEqual(['overlap'])
   })
 
   test('gives the holder more time to notice the loss when its process stalls during the next renewal', () => {

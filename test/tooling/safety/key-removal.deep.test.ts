@@ -70,7 +70,7 @@ test('flushing one server of a red lock records which of the other servers still
     })
     const until = expect.toSatisfy((at: number) => at > before && at <= now() + 60_000) as number
     expect(events).toMatchObject([
-      { is: 'wiped' },
+      { is: 'wiped', why: 'flushed' },
       { is: 'forced', fields: ['owner'], votes: { members: 2, others: [{ field: 'owner', until }] } },
     ])
   } finally {
@@ -79,13 +79,14 @@ test('flushing one server of a red lock records which of the other servers still
 })
 
 test('evictSome() records exactly the locks that were evicted', async () => {
-  await evictRandomKeys(server.port, context)
+  expect(await evictRandomKeys(server.port, context)).toBe(true)
   const left = await held()
   const forced = LOCKS.filter(({ name }) => (recorded.get(name) ?? []).length > 0).map(({ name }) => name)
   expect([...left, ...forced].sort()).toEqual(LOCKS.map(({ name }) => name).sort())
   expect(forced.length).toBeGreaterThan(0)
   expect(await server.send('KEYS', '*filler*')).toEqual([])
   expect(await server.send('CONFIG', 'GET', 'maxmemory')).toEqual(['maxmemory', '0'])
+  expect(await server.send('CONFIG', 'GET', 'maxmemory-policy')).toContain('allkeys-random')
 })
 
 test('evictSome() never lowers a fencing counter, and keeps semaphores consistent', async () => {
