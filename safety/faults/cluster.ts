@@ -6,7 +6,7 @@ import type { Migration } from '../../test/support/migration.js'
 import { WRITE_OFF_MS } from '../checks/causes.js'
 import { READING_TTL_MS } from '../checks/lost-locks.js'
 import { parseClusterContact } from '../runner/witness-replies.js'
-import { finishFullSync, holdBackSnapshots } from './full-sync.js'
+import { finishFullSync, holdBackSnapshots, restartWithoutSnapshot } from './full-sync.js'
 import { ISOLATED_PRIMARY_FAULT_NAME, isolateAndReplace } from './isolated-primary.js'
 import { now } from '../history/journal.js'
 import { pauseClients } from './client-pause.js'
@@ -190,11 +190,11 @@ const restartReplicaEmpty = topologyFaultWithRecovery(
       const { servers } = topology
       const slot = randomLockSlot(context)
       const [replica] = await servers.replicasOf(slot)
+      if (replica === undefined) throw new Error(`slot ${String(slot)} has no replica`)
       const primary = await servers.primaryOf(slot)
       topology.syncingSlot = slot
       await holdBackSnapshots(primary)
-      await replica?.kill()
-      await replica?.start()
+      await restartWithoutSnapshot(replica)
       // Each process counts from the reading in which it first misses the replica.
       const writeOffAt = now() + READING_TTL_MS + WRITE_OFF_MS
       const isWrittenOff = async (): Promise<boolean> =>

@@ -1,4 +1,6 @@
 /** Forces slow full resynchronisations of Redis replicas, as with a large data set. */
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../../test/support/eventually.js'
 import type { RedisServer } from '../../test/support/server.js'
@@ -31,6 +33,13 @@ export async function forceFullSync(primary: RedisServer): Promise<void> {
     return /state=(?!online)/.test(info) && !info.includes('state=online')
   }
   await eventually(hasSyncStarted, 'the replicas to start a full sync')
+}
+
+/** Kills a replica and starts it empty. With the file of its last sync, it might get by with a partial one. */
+export async function restartWithoutSnapshot(replica: RedisServer): Promise<void> {
+  await replica.kill()
+  rmSync(join(replica.dir, 'dump.rdb'), { force: true })
+  await replica.start()
 }
 
 /** Configures a primary so that no full sync gets its snapshot until {@link finishFullSync}, and then slowly. */

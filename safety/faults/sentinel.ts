@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { eventually } from '../../test/support/eventually.js'
 import { PRIMARY_NAME } from '../../test/support/sentinel.js'
 import type { RedisServer } from '../../test/support/server.js'
-import { finishFullSync, holdBackSnapshots } from './full-sync.js'
+import { finishFullSync, holdBackSnapshots, restartWithoutSnapshot } from './full-sync.js'
 import { ISOLATED_PRIMARY_FAULT_NAME, isolateAndReplace } from './isolated-primary.js'
 import { now } from '../history/journal.js'
 import { pauseClients } from './client-pause.js'
@@ -80,8 +80,7 @@ const restartReplicaEmpty = topologyFaultWithRecovery(
       const replica = context.random.pick(servers.data.filter((server) => server !== primary))
       await holdBackSnapshots(primary)
       await whileHiddenFromWorkers(context, replica, async () => {
-        await replica.kill()
-        await replica.start()
+        await restartWithoutSnapshot(replica)
         await followPrimary(topology, replica)
       })
       await waitUntilSentinelsKnow(topology, replica)
