@@ -196,7 +196,7 @@ export const MUTANTS: readonly Mutant[] = [
     profile: SHORT_HOLDS,
     detectedBy: ['starvation'],
   },
-  // No script takes part in what the next four break, so they patch TypeScript.
+  // No script takes part in what the next five break, so they patch TypeScript.
   {
     name: 'no-restart-pause',
     description: 'grants do not wait after a restart',
@@ -222,6 +222,15 @@ export const MUTANTS: readonly Mutant[] = [
     fault: DATA_LOSS_FAULTS.evict,
     profile: SHORT_HOLDS,
     detectedBy: ['eviction'],
+  },
+  {
+    name: 'idle-among-evictions',
+    description: 'evictions do not make renewals more frequent',
+    kind: 'lock',
+    edit: { file: 'lease/hold/watchdog.ts', from: 'evictsIdleKeys === true', to: 'evictsIdleKeys === null' },
+    fault: DATA_LOSS_FAULTS.evict,
+    profile: SHORT_HOLDS,
+    detectedBy: ['idle'],
   },
   {
     name: 'no-wait',

@@ -88,7 +88,7 @@ export const CAUSES = {
   },
   unconfirmed: {
     description: 'releases and latch changes that the new primary missed',
-    why: 'they wait for no replica',
+    why: 'releases and count-downs wait for no replica, and others can read a new latch before it is confirmed',
     remedy: 'no setting; a latch can open early, but no lock or permit gets two holders',
     losesGrants: false,
   },

@@ -7,6 +7,7 @@ import { checkFence, checkTokens } from './fencing.js'
 import { checkSharedLatches, checkSharedSemaphores } from '../workloads/shared-objects.js'
 import { checkHandOvers } from '../workloads/hand-overs.js'
 import type { Entry, Holder } from '../history/events.js'
+import { checkIdleLeases } from '../workloads/idle-leases.js'
 import { checkLatches } from '../workloads/latches.js'
 import { checkWatchdogExpiry, checkLossSignalTiming } from './expiry.js'
 import { checkFinalRound, checkRegrant, checkWaiting } from './liveness.js'
@@ -38,6 +39,7 @@ const PARTIAL_HISTORY_CHECKS: Readonly<Partial<Record<Check, (history: History) 
   confirmed: checkConfirmations,
   restart: checkRestartPause,
   eviction: checkEvictionGate,
+  idle: checkIdleLeases,
   theft: checkStolenLeases,
   revival: checkRevival,
   canary: checkCanary,
@@ -62,6 +64,7 @@ const ALL_CHECKS: Readonly<Record<Check, (history: History) => Finding[]>> = {
   confirmed: checkConfirmations,
   restart: checkRestartPause,
   eviction: checkEvictionGate,
+  idle: checkIdleLeases,
   theft: checkStolenLeases,
   revival: checkRevival,
   canary: checkCanary,
@@ -97,7 +100,7 @@ export function checkHistory(history: History): Finding[] {
 }
 
 /** Returns the checks that do not apply to a run with this configuration and these faults. */
-export function inapplicableChecks({ config, restarts, evictions }: History): Check[] {
+export function inapplicableChecks({ config, restarts, evictions, idleLeases }: History): Check[] {
   const { locks, acks, hasUnleasedPermits = true, counts = true, releasesOnExit = false } = config
   const hasLockKind = (kind: LockKind): boolean => locks.some((lock) => lock.kind === kind)
   const hasPollableLocks = pollableLocks(locks).length > 0
@@ -106,6 +109,7 @@ export function inapplicableChecks({ config, restarts, evictions }: History): Ch
     confirmed: acks !== undefined,
     restart: hasPollableLocks && restarts.length > 0,
     eviction: hasPollableLocks && evictions.length > 0,
+    idle: idleLeases.length > 0,
     token: hasLockKind('fenced'),
     fence: hasLockKind('fenced'),
     order: hasLockKind('fair'),

@@ -18,6 +18,7 @@ export const CHECKS = {
   confirmed: 'no lock is granted before the required replicas have acknowledged it',
   restart: 'no lock is granted within 2 s of a restart without data',
   eviction: 'no lock is granted while its server keeps evicting locks',
+  idle: 'after evictions, a lease of default length is renewed within seconds',
   theft: 'no lease is reported as stolen unless a fault removed it',
   revival: 'a lost lease stays lost',
   canary: 'no other holder is in the critical section when a holder enters or leaves',

@@ -6,6 +6,7 @@ import type { Finding } from './findings.js'
 import type { RemainingKey } from '../history/events.js'
 import { UNLEASED_PREFIX } from '../workloads/unleased-permits.js'
 import { HAND_OVER_PREFIX } from '../workloads/hand-overs.js'
+import { IDLE_PREFIX } from '../workloads/idle-leases.js'
 import { LATCH_PREFIX } from '../workloads/latches.js'
 import { SpanIndex, isLongStall, intersects, type Span } from '../history/intervals.js'
 import { wasRestored } from './restored-queue-entries.js'
@@ -447,10 +448,12 @@ export function mayRemain(locks: readonly LockSpec[], { key, ttlMs, value }: Rem
   // Test for it first, because the rule for tombstones below would also match its name.
   if (key.endsWith(':reservation')) return ttlMs >= 0 && value?.split(' ')[1] === '0'
   // A latch's own key may remain, even without a TTL, because a killed worker cannot delete it. Other keys of
-  // latches and of semaphores without leases may remain only if they have a TTL.
+  // latches, and those of semaphores without leases and idle locks, may remain only if they have a TTL.
   if (key.startsWith(LATCH_PREFIX)) return true
   if (
-    [LATCH_PREFIX, UNLEASED_PREFIX].some((prefix) => key.startsWith(prefix) || key.includes(`{${prefix}`)) &&
+    [LATCH_PREFIX, UNLEASED_PREFIX, IDLE_PREFIX].some(
+      (prefix) => key.startsWith(prefix) || key.includes(`{${prefix}`),
+    ) &&
     ttlMs >= 0
   )
     return true

@@ -29,11 +29,13 @@ const MAX_MISSES = 20
 const evict: Fault = {
   name: REMOVAL_FAULT_NAMES.evict,
   on: 'all',
-  inject: async (context) => {
+  inject: async (context, victim) => {
     const targets = await chooseLossTargets(context)
     await Promise.all(targets.map((target) => keepEvicting(target, context)))
     // Each process refuses grants until its next reading.
     await sleep(READING_TTL_MS)
+    // Of a red lock's servers, only the first has other keys.
+    if (targets.some(({ removal }) => removal.slots?.length !== 0)) await victim.holdIdleLease()
   },
 }
 

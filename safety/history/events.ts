@@ -124,6 +124,14 @@ export interface HandOverEvent {
   readonly grantedAt: number | null
 }
 
+/** A lease of default length was granted at `from`, and had no renewal before `to`. */
+export interface IdleLeaseEvent {
+  readonly is: 'idle'
+  readonly lock: string
+  readonly from: number
+  readonly to: number
+}
+
 /** An event on a semaphore or latch that all workers share. */
 export type SharedObjectEvent =
   /**
@@ -159,6 +167,7 @@ export type ProcessEvent =
   | LatchEvent
   | SemaphoreEvent
   | HandOverEvent
+  | IdleLeaseEvent
   | { readonly is: 'began'; readonly client: string }
   /** The event loop stalled from `from` until the event: the process was blocked, stopped or starved of CPU. */
   | { readonly is: 'stall'; readonly from: number }

@@ -6,6 +6,7 @@ import type {
   SharedObjectEvent,
   HandOverEvent,
   Holder,
+  IdleLeaseEvent,
   LatchEvent,
   SemaphoreEvent,
   Slots,
@@ -222,6 +223,7 @@ export class History {
   readonly latches: (LatchEvent & { readonly t: number })[] = []
   readonly semaphores: (SemaphoreEvent & { readonly t: number })[] = []
   readonly handOvers: (HandOverEvent & { readonly t: number; readonly process: string })[] = []
+  readonly idleLeases: (IdleLeaseEvent & { readonly process: string })[] = []
   /** For each semaphore that all workers share, the periods in which a worker held permits. */
   readonly uses = new Map<string, (SharedEvent<'used'> & { readonly t: number })[]>()
   readonly unsettled: SharedEvent<'unsettled'>[] = []
@@ -469,6 +471,9 @@ export class History {
         break
       case 'handed':
         this.handOvers.push(entry)
+        break
+      case 'idle':
+        this.idleLeases.push(entry)
         break
       case 'used':
         append(this.uses, entry.semaphore, entry)

@@ -113,3 +113,21 @@ describe('while a server keeps evicting, the safety checker', () => {
     expect(secondHolder('2.1#2').failedChecks).toEqual(['overlap', 'eviction'])
   })
 })
+
+describe('after evictions, the safety checker', () => {
+  const idleFor = (ms: number, from = 4_000, slots?: []): Scenario =>
+    new Scenario()
+      .coordinator(3_100, { is: 'evicting', from: 100, slots })
+      .process(from + ms + 1, '1.1', { is: 'idle', lock: 'idle', from, to: from + ms })
+
+  test('reports a lease that is not renewed for over 3 s, not counting long stalls', () => {
+    expect(idleFor(3_000).failedChecks).toEqual([])
+    expect(idleFor(3_100).failedChecks).toEqual(['idle'])
+    expect(idleFor(3_100).process(5_200, '1.1', { is: 'stall', from: 5_000 }).failedChecks).toEqual([])
+  })
+
+  test('expects no frequent renewals on another server, or long after the evictions', () => {
+    expect(idleFor(8_000, 4_000, []).failedChecks).toEqual([])
+    expect(idleFor(8_000, 30_000).failedChecks).toEqual([])
+  })
+})

@@ -96,7 +96,7 @@ test('the safety report names the deployments that did not finish', () => {
 test('the safety report names the checks that do not apply to a deployment', () => {
   const history = new Scenario([{ kind: 'red', name: LOCK }]).history
   expect(renderReport([{ ...result, topology: 'masters', ...summariseHistory(history) }], inputs)).toContain(
-    'Checks that do not apply: `server`, `confirmed`, `restart`, `eviction`, `token`, `fence`, `order`, `starvation`, `takeover`, `ghost`, `count`',
+    'Checks that do not apply: `server`, `confirmed`, `restart`, `eviction`, `idle`, `token`, `fence`, `order`, `starvation`, `takeover`, `ghost`, `count`',
   )
 })
 
