@@ -4,6 +4,7 @@ import { Random } from '../../../safety/random.js'
 import { HAND_OVER_PREFIX, handOverRound } from '../../../safety/workloads/hand-overs.js'
 import { connect } from '../../../src/index.js'
 import { eventually } from '../../support/eventually.js'
+import { startProxy } from '../../support/proxy.js'
 import { startRedis } from '../../support/server.js'
 
 /** Always picks the plain lock. */
@@ -15,17 +16,18 @@ class FirstChoice extends Random {
 
 test('a round is judged unless its preparation was slow, and leaves the lock free', async () => {
   await using server = await startRedis()
-  await using holder = await connect(server.url)
+  using proxy = await startProxy({ port: server.port })
+  await using holder = await connect(proxy.url)
   await using waiter = await connect(server.url)
   const pair = { holder, waiter, workerName: '1.1', round: 1, polls: false }
-  const lock = holder.lock(`${HAND_OVER_PREFIX}1.1#1: lock`)
+  const lock = waiter.lock(`${HAND_OVER_PREFIX}1.1#1: lock`)
   const round = () => handOverRound(pair, new FirstChoice(0))
 
   await eventually(async () => typeof (await round())?.grantedAt === 'number', 'a round is recorded')
 
-  // The holder's instance pauses after the restart, but the waiter's has paused already.
-  await server.restart()
-  await waiter.lock('warm-up').using(() => undefined)
+  // The holder's grant is late, as it is after a restart that the waiter has yet to notice.
+  proxy.delayReplies(1_100)
   expect(await round()).toBeUndefined()
+  await proxy.pass()
   expect(await lock.isLocked()).toBe(false)
 })
