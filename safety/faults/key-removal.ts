@@ -1,14 +1,16 @@
 /**
- * Removes keys from a Redis server and records the removals as forced releases. The holders are read in the
+ * Removes keys from a Redis server and records the removals. The holders are read in the
  * same pipeline as the removal, so the history lists exactly the holders that were removed.
  *
  * In production, an operator has to restore lost fencing counters and semaphore counters. The safety run
  * plays that role and restores them immediately, except for the counters of clock tokens.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { RespConnection } from '../../test/support/resp-connection.js'
 import { encode, type Value } from '../../test/support/resp.js'
 import type { RedisServer } from '../../test/support/server.js'
 import { SNAPSHOT_SCRIPT, toStrings, parseSnapshot, snapshotArgs } from '../topologies/admin/redis.js'
+import type { RemovalCause } from '../checks/causes.js'
 import type { Slots, Votes } from '../history/events.js'
 import { now } from '../history/journal.js'
 import type { FaultContext } from './fault.js'
@@ -77,6 +79,7 @@ const READ_OWNERS_SCRIPT = `return {redis.call('pttl', KEYS[1]), unpack(redis.ca
 export async function flushAll(
   port: number,
   removalContext: RemovalContext,
+  why: RemovalCause = 'flushed',
   followingCommands: readonly Command[] = [],
 ): Promise<void> {
   const { specs, record, slots } = removalContext
@@ -90,26 +93,39 @@ export async function flushAll(
     ['EVAL', FLUSH_SCRIPT, counterKeys.length, ...counterKeys],
     ...followingCommands,
   ])
-  record({ is: 'wiped', from: flushSentAt, slots })
+  record({ is: 'wiped', from: flushSentAt, why, slots })
   for (const [i, { name: lock }] of specs.entries())
     record({
       is: 'forced',
       from: flushSentAt,
+      why,
       lock,
       fields: holderFieldsIn(snapshots[i] ?? null),
       votes: votes.get(lock),
     })
 }
 
-/** Flushes and kills a server, so that it restarts without its data. */
-export async function flushAndKill(server: RedisServer, removalContext: RemovalContext): Promise<void> {
+/** Flushes and kills a server, and starts it again after `downMs`. */
+export async function restartWithoutData(
+  server: RedisServer,
+  removalContext: RemovalContext,
+  downMs: number,
+): Promise<void> {
   // The pause keeps clients from writing between the flush and the kill.
-  await flushAll(server.port, removalContext, [['CLIENT', 'PAUSE', CLIENT_PAUSE_MS, 'ALL']])
+  await flushAll(server.port, removalContext, 'restarted', [['CLIENT', 'PAUSE', CLIENT_PAUSE_MS, 'ALL']])
   await server.kill()
+  const killedAt = now()
+  await sleep(downMs)
+  const startedAt = now()
+  await server.start()
+  removalContext.record({ is: 'restarted', from: startedAt, killedAt })
 }
 
-/** Makes the server evict about half of its keys at random. */
-export async function evictRandomKeys(port: number, removalContext: RemovalContext): Promise<void> {
+/**
+ * Makes the server evict about half of its keys at random, and resolves to whether it evicted any. The policy stays
+ * `allkeys-random`. The memory limit does not, because evictions at other times could not be recorded.
+ */
+export async function evictRandomKeys(port: number, removalContext: RemovalContext): Promise<boolean> {
   const { specs, record, slots } = removalContext
   await using connection = await RespConnection.open(port)
   const sha = String(await connection.send('SCRIPT', 'LOAD', SNAPSHOT_SCRIPT))
@@ -123,8 +139,11 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
   // one of its locks as their hash tag.
   const fillerPrefix = `{${specs[0]?.name ?? ''}} filler `
   await connection.send('EVAL', FILL_SCRIPT, 1, fillerPrefix, FILLER_KEY_COUNT, FILLER_BYTES)
-  const usedBytes = /^used_memory:(\d+)/m.exec(String(await connection.send('INFO', 'memory')))?.[1]
-  const memoryLimitBytes = Number(usedBytes) - (FILLER_KEY_COUNT * FILLER_BYTES) / 2
+  const infoBefore = String(await connection.send('INFO'))
+  // What replicas have yet to receive does not count towards the limit.
+  const usedBytes =
+    infoNumber(infoBefore, 'used_memory') - infoNumber(infoBefore, 'mem_not_counted_for_evict')
+  const memoryLimitBytes = usedBytes - (FILLER_KEY_COUNT * FILLER_BYTES) / 2
   const votes = await readOwnersOnOtherServers(port, removalContext)
   const evictionSentAt = now()
   // Redis runs these pipelined commands without another client's command in between. It evicts keys only
@@ -133,12 +152,11 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
     ...snapshotCommands,
     ['CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random', 'maxmemory', memoryLimitBytes],
     ['PING'],
-    // With the evicting policy left in place, Holdfast would refuse all grants for the next 10 s.
-    ['CONFIG', 'SET', 'maxmemory-policy', 'noeviction', 'maxmemory', 0],
+    ['CONFIG', 'SET', 'maxmemory', 0],
     ...repairCommands,
     ...snapshotCommands,
   ])
-  record({ is: 'wiped', from: evictionSentAt, slots })
+  record({ is: 'wiped', from: evictionSentAt, why: 'evicted', slots })
   const [repliesBefore, repliesAfter] = [
     replies.slice(0, snapshotCommands.length),
     replies.slice(-snapshotCommands.length),
@@ -156,12 +174,25 @@ export async function evictRandomKeys(port: number, removalContext: RemovalConte
     record({
       is: 'forced',
       from: evictionSentAt,
+      why: 'evicted',
       lock: spec.name,
       fields: removedHolderFields,
       votes: votes.get(spec.name),
     })
   }
   await connection.send('EVAL', DELETE_FILLERS_SCRIPT, 1, fillerPrefix, FILLER_KEY_COUNT)
+  const infoAfter = String(await connection.send('INFO', 'stats'))
+  return infoNumber(infoAfter, 'evicted_keys') > infoNumber(infoBefore, 'evicted_keys')
+}
+
+/** Restores the policy `noeviction`. */
+export async function stopEvictions(port: number): Promise<void> {
+  await using connection = await RespConnection.open(port)
+  await connection.send('CONFIG', 'SET', 'maxmemory-policy', 'noeviction')
+}
+
+function infoNumber(info: string, field: string): number {
+  return Number(new RegExp(`^${field}:(\\d+)`, 'm').exec(info)?.[1])
 }
 
 /**

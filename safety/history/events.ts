@@ -6,7 +6,7 @@
  */
 
 import type { Acks } from '../runner/deployments.js'
-import type { RollbackCause } from '../checks/causes.js'
+import type { RemovalCause, RollbackCause } from '../checks/causes.js'
 import type { LockSpec } from '../workloads/lock-specs.js'
 
 /** An event that a worker records about one `acquire`, `tryAcquire` or `using` call and its lease. */
@@ -124,6 +124,14 @@ export interface HandOverEvent {
   readonly grantedAt: number | null
 }
 
+/** A lease of default length was granted at `from`, and had no renewal before `to`. */
+export interface IdleLeaseEvent {
+  readonly is: 'idle'
+  readonly lock: string
+  readonly from: number
+  readonly to: number
+}
+
 /** An event on a semaphore or latch that all workers share. */
 export type SharedObjectEvent =
   /**
@@ -159,6 +167,7 @@ export type ProcessEvent =
   | LatchEvent
   | SemaphoreEvent
   | HandOverEvent
+  | IdleLeaseEvent
   | { readonly is: 'began'; readonly client: string }
   /** The event loop stalled from `from` until the event: the process was blocked, stopped or starved of CPU. */
   | { readonly is: 'stall'; readonly from: number }
@@ -189,6 +198,7 @@ export type CoordinatorEvent =
   | {
       readonly is: 'forced'
       readonly from: number
+      readonly why: RemovalCause
       readonly lock: string
       readonly fields: readonly string[]
       /**
@@ -198,7 +208,19 @@ export type CoordinatorEvent =
       readonly votes?: Votes | undefined
     }
   /** A server lost all keys, or a random part of them, between `from` and the time of the event. */
-  | { readonly is: 'wiped'; readonly from: number; readonly slots?: Slots | undefined }
+  | {
+      readonly is: 'wiped'
+      readonly from: number
+      readonly why: RemovalCause
+      readonly slots?: Slots | undefined
+    }
+  /**
+   * A server that was gone at `killedAt` was started without its data at `from`, and accepted connections at the time
+   * of the event.
+   */
+  | { readonly is: 'restarted'; readonly from: number; readonly killedAt: number }
+  /** A server kept evicting random keys from `from` until the time of the event. */
+  | { readonly is: 'evicting'; readonly from: number; readonly slots?: Slots | undefined }
   /**
    * The writes that a server accepted between `from` and the time of the event may have been lost, for the
    * reason `why`.
@@ -229,6 +251,17 @@ export type CoordinatorEvent =
     }
   /** A primary reported to a worker that `inStep` replicas are in sync. */
   | { readonly is: 'replicas'; readonly seat: number; readonly way: number; readonly inStep: number }
+  /**
+   * A Sentinel, or the primary of `slots` in a cluster, gave a worker grounds to write off a replica that had stopped
+   * following its primary by the time `stoppedBy`.
+   */
+  | {
+      readonly is: 'write-off'
+      readonly seat: number
+      readonly way: number
+      readonly stoppedBy: number
+      readonly slots?: Slots | undefined
+    }
   /** A worker process exited. `killed` says whether the coordinator killed it. */
   | {
       readonly is: 'gone'
@@ -303,6 +336,8 @@ export interface RunConfig {
    * the promoted replica. @defaultValue false
    */
   readonly hasWitness?: boolean | undefined
+  /** How many servers must give grounds to write off a replica. @defaultValue 1 */
+  readonly writeOffQuorum?: number | undefined
   /** How many replicas each healthy primary has. */
   readonly replicas?: number | undefined
   /**
@@ -324,6 +359,8 @@ export interface RunConfig {
   readonly clockTokens?: boolean | undefined
   /** All locks of the run, including the members of multi-locks. */
   readonly locks: readonly LockSpec[]
+  /** The workers' `lockWatchdogTimeout`. */
+  readonly watchdogMs: number
   /** The longest TTL that any lease may have. */
   readonly longestTtlMs: number
   readonly commandTimeoutMs: number

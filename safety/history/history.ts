@@ -1,18 +1,19 @@
 /** Indexes the events of a run into calls, holds, faults and server snapshots for the checks. */
 import { slotOf } from '../../src/stores/redis/clients/slot.js'
-import { CAUSES, WRITE_OFF_MS, REMOVAL_FAULT_NAMES, type RollbackCause } from '../checks/causes.js'
+import { CAUSES, REMOVAL_FAULT_NAMES, type RemovalCause, type RollbackCause } from '../checks/causes.js'
 import type {
   Entry,
   SharedObjectEvent,
   HandOverEvent,
   Holder,
+  IdleLeaseEvent,
   LatchEvent,
   SemaphoreEvent,
   Slots,
   RunConfig,
   Votes,
 } from './events.js'
-import { isLongStall, type Span } from './intervals.js'
+import { intersects, isLongStall, type Span } from './intervals.js'
 import type { LockSpec } from '../workloads/lock-specs.js'
 
 /** One acquire call and its outcome. */
@@ -120,6 +121,7 @@ export interface Snapshot extends Span {
 
 /** The holders that a fault removed from a lock, at an unknown moment within the time span. */
 export interface Removal extends Span {
+  readonly why: RemovalCause
   readonly lock: string
   readonly fields: readonly string[]
   readonly votes: Votes | undefined
@@ -128,6 +130,17 @@ export interface Removal extends Span {
 /** A data loss, such as a flush or a rollback, that may affect any key on one server. */
 export interface ServerLoss extends Span {
   readonly slots: Slots | undefined
+}
+
+/** A flush, a round of evictions or a restart without data. */
+export interface Wipe extends ServerLoss {
+  readonly why: RemovalCause
+}
+
+/** A restart without data. The span lasts from the start of the new process until it accepted connections. */
+export interface Restart extends Span {
+  /** A time at which the old process was gone. */
+  readonly killedAt: number
 }
 
 /** A period during which a server accepted writes that may later have been lost, typically in a failover. */
@@ -189,7 +202,10 @@ export class History {
    */
   readonly slowPolls: Span[] = []
   readonly removals: Removal[] = []
-  readonly #flushesAndEvictions: ServerLoss[] = []
+  readonly #wipes: Wipe[] = []
+  readonly restarts: Restart[] = []
+  /** The periods in which a server kept evicting random keys. */
+  readonly evictions: ServerLoss[] = []
   readonly rollbacks: Rollback[] = []
   /**
    * The failovers and crashes that may have lost releases, but no acquisitions. A lost release keeps a lock
@@ -202,9 +218,12 @@ export class History {
   readonly waitReplies = new Map<string, WaitReply[]>()
   /** The numbers of in-sync replicas that primaries reported to each worker, keyed by worker number. */
   readonly replicaCounts = new Map<string, ReplicaCount[]>()
+  /** For each process, the times at which a renewal of any lease failed. */
+  readonly failedRenewals = new Map<string, number[]>()
   readonly latches: (LatchEvent & { readonly t: number })[] = []
   readonly semaphores: (SemaphoreEvent & { readonly t: number })[] = []
   readonly handOvers: (HandOverEvent & { readonly t: number; readonly process: string })[] = []
+  readonly idleLeases: (IdleLeaseEvent & { readonly process: string })[] = []
   /** For each semaphore that all workers share, the periods in which a worker held permits. */
   readonly uses = new Map<string, (SharedEvent<'used'> & { readonly t: number })[]>()
   readonly unsettled: SharedEvent<'unsettled'>[] = []
@@ -226,6 +245,7 @@ export class History {
    * so each entry is a violation.
    */
   readonly revived: { readonly hold: Hold; readonly at: number }[] = []
+  readonly #writeOffs: Extract<Entry, { readonly is: 'write-off' }>[] = []
   readonly #ownerships = new Map<string, Ownership>()
   readonly #stalls = new Map<string, Span[]>()
   readonly #disruptions = new Map<string, readonly Span[]>()
@@ -258,6 +278,11 @@ export class History {
     return spans
   }
 
+  /** Returns the spans in which a process, the coordinator or a server stalled, however briefly. */
+  pauses(process: string): readonly Span[] {
+    return [...this.stalls(process), ...this.stalls('world'), ...this.slowPolls]
+  }
+
   /** Returns the faults that may affect a process. */
   faultsOn(process: string): readonly FaultSpan[] {
     return this.faults.filter(({ on }) => on === null || on === process)
@@ -274,9 +299,14 @@ export class History {
     return this.rollbacks.filter((rollback) => affectsKey(rollback, key))
   }
 
-  /** The flushes and evictions on the server that has this key. */
-  wipesOf(key: string): readonly ServerLoss[] {
-    return this.#flushesAndEvictions.filter((wipe) => affectsKey(wipe, key))
+  /** The flushes, evictions and restarts without data on the server that has this key. */
+  wipesOf(key: string): readonly Wipe[] {
+    return this.#wipes.filter((wipe) => affectsKey(wipe, key))
+  }
+
+  /** Returns the periods in which the server that stores `key` kept evicting keys. */
+  evictionsOf(key: string): readonly ServerLoss[] {
+    return this.evictions.filter((eviction) => affectsKey(eviction, key))
   }
 
   /** Returns the outermost call that encloses `attempt`. */
@@ -385,6 +415,7 @@ export class History {
         break
       case 'renewal-failed':
         hold.ownership.failedRenewals.push(t)
+        append(this.failedRenewals, hold.process, t)
         break
       case 'extend':
         hold.ownership.ttls.push(entry.ttlMs)
@@ -441,6 +472,9 @@ export class History {
       case 'handed':
         this.handOvers.push(entry)
         break
+      case 'idle':
+        this.idleLeases.push(entry)
+        break
       case 'used':
         append(this.uses, entry.semaphore, entry)
         break
@@ -476,13 +510,20 @@ export class History {
         this.removals.push({
           from: entry.from,
           to: t,
+          why: entry.why,
           lock: entry.lock,
           fields: entry.fields,
           votes: entry.votes,
         })
         break
       case 'wiped':
-        this.#flushesAndEvictions.push({ from: entry.from, to: t, slots: entry.slots })
+        this.#wipes.push({ from: entry.from, to: t, why: entry.why, slots: entry.slots })
+        break
+      case 'restarted':
+        this.restarts.push({ from: entry.from, to: t, killedAt: entry.killedAt })
+        break
+      case 'evicting':
+        this.evictions.push({ from: entry.from, to: t, slots: entry.slots })
         break
       case 'rolled-back':
         this.#addRollback(entry)
@@ -493,6 +534,9 @@ export class History {
         break
       case 'replicas':
         append(this.replicaCounts, String(entry.seat), { at: t, way: entry.way, inStep: entry.inStep })
+        break
+      case 'write-off':
+        this.#writeOffs.push(entry)
         break
       case 'gone':
         this.exits.set(entry.who, { at: t, killed: entry.killed, how: entry.how })
@@ -523,13 +567,24 @@ export class History {
     if (this.config.hasWitness === true) {
       this.rollbacks.push({ ...rollback, why: 'unconfirmed' })
       // Only the writes between the write-off and the promotion can lack the new primary's confirmation.
-      const writtenOff = { from: from + WRITE_OFF_MS, to: rollback.takeoverAt }
+      const writtenOff = { from: this.#writtenOffAt(rollback), to: rollback.takeoverAt }
       if (writtenOff.from < writtenOff.to)
         this.rollbacks.push({ ...rollback, ...writtenOff, why: 'written-off' })
       return
     }
     const onlyUndoesReleases = 'onlyUndoesReleases' in CAUSES[rollback.why]
     ;(onlyUndoesReleases ? this.undoneReleases : this.rollbacks).push(rollback)
+  }
+
+  /** Returns when enough witnesses had written off a replica that stopped at `from`, or `Infinity` if they had not. */
+  #writtenOffAt({ from, slots }: ServerLoss): number {
+    const writeOffs = this.#writeOffs.filter(
+      (writeOff) => writeOff.stoppedBy >= from && shareSlots(writeOff.slots, slots),
+    )
+    const firstOfEachServer = [...Map.groupBy(writeOffs, ({ way }) => way).values()].map(
+      ([first]) => first?.t,
+    )
+    return firstOfEachServer[(this.config.writeOffQuorum ?? 1) - 1] ?? Infinity
   }
 
   #addFaultSpan({ id, fault, on, t }: Extract<Entry, { readonly is: 'fault' }>, to: number): void {
@@ -541,6 +596,11 @@ function affectsKey({ slots }: ServerLoss, key: string): boolean {
   if (slots === undefined) return true
   const slot = slotOf(key)
   return slots.some(({ from, to }) => from <= slot && slot <= to)
+}
+
+function shareSlots(left: Slots | undefined, right: Slots | undefined): boolean {
+  if (left === undefined || right === undefined) return true
+  return left.some((range) => right.some((other) => intersects(range, other)))
 }
 
 function append<T>(lists: Map<string, T[]>, key: string, item: T): void {
