@@ -1,7 +1,7 @@
 /** A full server may evict a held lock, and would then grant it again. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
-import { connect, ManualClock } from 'holdfast'
+import { connect, createHoldfast, ManualClock } from 'holdfast'
 import { expect, onTestFinished, test } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster } from '../../../support/cluster.js'
@@ -88,13 +88,17 @@ test(
   TIMEOUT_MS,
 )
 
-test.each([{}, { leaseTime: 600_000 }])(
-  'a holder with %j that has learnt of a few evictions uses its lock every second',
-  async (options) => {
+test.each([
+  ['connect', {}, connect],
+  ['connect', { leaseTime: 600_000 }, connect],
+  ['createHoldfast', {}, createHoldfast],
+] as const)(
+  'a holder from %s(address) with %j that has learnt of a few evictions uses its lock every second',
+  async (_, options, create) => {
     await using server = await startRedis()
     const write = await cacheOn(server, 1_000)
     const clock = new ManualClock()
-    await using holdfast = await connect(server.url, { clock, commandTimeout: 30_000, identity: false })
+    await using holdfast = await create(server.url, { clock, commandTimeout: 30_000, identity: false })
     await using lease = await holdfast.lock('a').acquire(options)
     // Without a TTL, the lock is not among the evicted keys.
     await server.send('PERSIST', 'a')

@@ -54,3 +54,20 @@ test('a grant that is withheld because of evictions has an unknown outcome, so t
     outcome: 'unknown',
   })
 })
+
+test("an eviction on one of a cluster's primaries counts for 30 s, whatever the others report", async () => {
+  const clock = new ManualClock()
+  const adapter: Partial<ClientAdapter> = {
+    primaryOf: (key) => key,
+    query: (_, key) =>
+      Promise.resolve(`run_id:${key}\r\nuptime_in_seconds:1\r\nevicted_keys:${key === 'full' ? 1 : 0}`),
+  }
+  const state = new ServerState(adapter as ClientAdapter, clock, 60_000)
+  const gate = new GrantGate(state, clock, { execute: () => expect.unreachable() })
+  await state.read('full')
+  await clock.advance(29_999)
+  await state.read('roomy')
+  expect(gate.hasSeenEvictions).toBe(true)
+  await clock.advance(1)
+  expect(gate.hasSeenEvictions).toBe(false)
+})
