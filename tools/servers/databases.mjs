@@ -3,6 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, realpathSync, renameSync, rmSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, wrapInPlace } from './debian.mjs'
 import { ensurePostgres, findPostgres } from './postgres.mjs'
 
@@ -216,4 +217,4 @@ async function main(names) {
   process.exitCode = 1
 }
 
-if (import.meta.main) await main(process.argv.slice(2))
+if (process.argv[1] === fileURLToPath(import.meta.url)) await main(process.argv.slice(2))

@@ -2,6 +2,7 @@
 // Needs only Node.js built-ins, and apt for the download.
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
 
 const PROGRAMS = ['initdb', 'postgres']
@@ -72,7 +73,7 @@ function deleteJitCompiler(root) {
   }
 }
 
-if (import.meta.main) {
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
   try {
     console.log(await ensurePostgres())
   } catch (error) {

@@ -2,6 +2,7 @@
 // built-ins, and apt for the download.
 import { spawnSync } from 'node:child_process'
 import { dirname, join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { downloadPackages, cached, checkRuns, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
 
 // redis-tools contains the executable, and redis-server a symlink to it.
@@ -74,7 +75,7 @@ async function download(server) {
   return server
 }
 
-if (import.meta.main) {
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
   try {
     console.log(await ensureRedisServer())
   } catch (error) {

@@ -2,6 +2,7 @@
 // library. `node tools/servers/redis-versions.mjs [name …]` downloads the named versions, or all.
 import { spawnSync } from 'node:child_process'
 import { dirname, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { downloadPackages, cached, checkRuns, isExecutable, writeLoaderWrapper } from './debian.mjs'
 
 const REDIS = { packages: ['redis-server', 'redis-tools'], program: 'redis-server' }
@@ -95,4 +96,4 @@ async function main(names) {
   process.exitCode = 1
 }
 
-if (import.meta.main) await main(process.argv.slice(2))
+if (process.argv[1] === fileURLToPath(import.meta.url)) await main(process.argv.slice(2))

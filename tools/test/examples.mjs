@@ -104,4 +104,4 @@ async function main(filters) {
   }
 }
 
-if (import.meta.main) await main(process.argv.slice(2))
+if (process.argv[1] === fileURLToPath(import.meta.url)) await main(process.argv.slice(2))
