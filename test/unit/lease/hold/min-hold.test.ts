@@ -9,7 +9,7 @@ const HOUR_MS = 3_600_000
 const OPTIONS = { minHold: HOUR_MS }
 let storeCount = 0
 
-const OBJECTS: Record<string, (holdfast: Holdfast) => Pick<Lock, 'using' | 'tryUsing'>> = {
+const OBJECTS: Record<string, (holdfast: Holdfast) => Pick<Lock, 'using' | 'tryUsing' | 'acquire'>> = {
   'a lock': (holdfast) => holdfast.lock('x'),
   'a mutex': (holdfast) => holdfast.mutex('x'),
   'a spin lock': (holdfast) => holdfast.spinLock('x'),
@@ -94,6 +94,23 @@ describe.each(Object.entries(OBJECTS))('%s', (_, make) => {
     await clock.advance(5_000)
     expect(call.error).toMatchObject({ code: 'HOLDFAST_CLOSED' })
     expect(await isTaken()).toBe(false)
+  })
+
+  test('is not returned by acquire() if the drain ends meanwhile, and is free when close() returns', async () => {
+    const { clock, holdfast, isTaken } = await host()
+    const engine = engineOf(holdfast)
+    const execute = engine.execute.bind(engine)
+    engine.execute = async (operation, delivery) => {
+      const reply = await execute(operation, delivery)
+      if (operation.op.endsWith('.renew')) await sleepOn(clock, 100)
+      return reply
+    }
+    const call = trackPromise(make(holdfast).acquire(OPTIONS))
+    await clock.advance(1)
+    const isTakenAtExit = trackPromise(holdfast.close({ drain: 10 }).then(isTaken))
+    await clock.advance(5_000)
+    expect(call.error).toMatchObject({ code: 'HOLDFAST_CLOSED' })
+    expect(isTakenAtExit.value).toBe(false)
   })
 })
 
