@@ -1,7 +1,7 @@
 /** An application writes its own hash to the key of a lock. */
 import { randomUUID } from 'node:crypto'
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest'
-import { connect, type Holdfast } from '../../../src/index.js'
+import { connect, ManualClock, type Holdfast } from '../../../src/index.js'
 import { documentedAclRules } from '../../support/acl-rules.js'
 import { collectEvents } from '../../contract/events.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
@@ -99,6 +99,16 @@ test.for([MIN_HOLD, { leaseTime: MIN_HOLD.minHold }])(
     }
   },
 )
+
+test("a release that takes nearly a commandTimeout to arrive still removes the lease's TTL", async () => {
+  await using holdfast = await connect(`redis://127.0.0.1:${server.port}`, { clock: new ManualClock() })
+  await holdfast.lock(KEY).using({ leaseTime: 10_000 }, async () => {
+    await writeRecord()
+    // The holder's clock stands still, so this is what the release would find 2.9 s late.
+    await server.send('PEXPIRE', KEY, 7_100)
+  })
+  expect(await server.send('PTTL', KEY)).toBe(-1)
+})
 
 test.each(['lock', 'fencedLock'] as const)(
   "a hand-off of a %s does not replace the application's own TTL",
