@@ -71,9 +71,9 @@ const EXTRA_PARAMETERS: Readonly<Record<RedisAddressKind, readonly string[]>> = 
   sentinel: ['sentinelUsername', 'sentinelPassword'],
 }
 
-/** The normalised names of other clients' protocol, timeout, retry and pool settings. None can select other locks. */
+/** The normalised names of other clients' timeout, retry and pool settings. None can select other locks. */
 const HARMLESS_PARAMETER =
-  /^(protocol|clientname|poolfifo)$|timeout|retr(y|ies)|keepalive|healthcheck|poolsize|^connmax|(conns|connections)$/
+  /^(clientname|poolfifo)$|(?<!watchdog)timeout|retr(y|ies)|keepalive|healthcheck|poolsize|^connmax|(conns|connections)$/
 
 /**
  * Parses the address of a Redis server, Unix socket, Sentinel set or cluster.
@@ -160,14 +160,19 @@ function checkParameters(kind: RedisAddressKind, parameters: readonly Parameter[
   checkPlace(parameters, place)
   const knownNames = [...EXTRA_PARAMETERS[kind], ...COMMON_PARAMETERS]
   const unknown = parameters.find(
-    (parameter) =>
-      !knownNames.includes(parameter.name) &&
-      !namesPlace(parameter) &&
-      !HARMLESS_PARAMETER.test(normaliseName(parameter.name)),
+    (parameter) => !knownNames.includes(parameter.name) && !namesPlace(parameter) && !isHarmless(parameter),
   )
   if (unknown === undefined) return
   const remedy = `pass a client of your own to createHoldfast(), or use the option keyPrefix. Holdfast reads only ${knownNames.join(', ')} and the TLS parameters`
   throw ignoredParameter(unknown, place.display, remedy)
+}
+
+/** A `protocol` that is no version may ask for TLS. A value with `=` hides another parameter, as in `timeout=5;db=2`. */
+function isHarmless({ name, value }: Parameter): boolean {
+  const key = normaliseName(name)
+  return key === 'protocol'
+    ? /^(resp)?\d$/i.test(value)
+    : HARMLESS_PARAMETER.test(key) && !value.includes('=')
 }
 
 /** Returns the credentials. As in ioredis, those before the `@` take precedence over query parameters. */
