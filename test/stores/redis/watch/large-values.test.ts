@@ -61,6 +61,18 @@ test.each([
   },
 )
 
+test('most polls do not measure every field of a large hash', async () => {
+  await using fixture = await openWatchServer('')
+  await fixture.command('HSET', 'a', ...FIELDS)
+  await readyWatch(fixture, fixture.holdfast(), { keys: 'a', interval: 10 })
+  await fixture.resetCallCounts()
+  await eventually(async () => (await fixture.scriptCount()) >= 30, 'the watch has polled')
+  const stats = String(await fixture.command('INFO', 'commandstats'))
+  const pollCount = callsOf('type', stats)
+  // Each poll also takes an estimate.
+  expect(callsOf('memory.*', stats) - pollCount).toBeLessThanOrEqual(Math.ceil(pollCount / 4))
+})
+
 const NAMES = Array.from({ length: 500 }, (_, i) => `name${i}`)
 const HUGE = 'x'.repeat(5 * 2 ** 20)
 

@@ -27,6 +27,12 @@ local function hashSparingly(hashOf, key, kind, size, outline, memo, bytesPerReu
   return hash, readBytes, reuses > 0 and table.concat({reuses, outline, hash}, ' ') or ''
 end
 
+-- Whether the memo has the hash of the whole value, and still applies.
+local function reusesWholeHash(key, kind, memo)
+  local outline = string.match(memo, '^%d+ (%x+) ')
+  return outline and outline == sampledFingerprint(key, kind)
+end
+
 local values = {}
 for i, key in ipairs(KEYS) do
   local kind = redis.call('type', key).ok
@@ -35,7 +41,8 @@ for i, key in ipairs(KEYS) do
     local size, readBytes = estimateBytes(key, kind), 0
     -- The estimate can miss a large element, so measure them all before reading them. That costs about as much as
     -- hashing 8 bytes for each.
-    if kind ~= 'stream' and kind ~= 'string' and size <= math.max(exactBytes, wholeBytes) then
+    if kind ~= 'stream' and kind ~= 'string' and size <= math.max(exactBytes, wholeBytes)
+      and (size <= exactBytes or not reusesWholeHash(key, kind, ARGV[3 + i] or '')) then
       size = math.max(size, estimateBytes(key, kind, 0))
       budgetBytes = budgetBytes - 8 * elementCount(key, kind)
     end
