@@ -66,6 +66,7 @@ test.for([
   [{ at: -1 }, /at must be a whole number from 0/],
   [{ every: 0 }, /every must be a whole number from 1/],
   [{ every: '1h' }, /every must be a number/],
+  [{ at: 1, signal: {} }, /signal must be an AbortSignal/],
   [{ at: 1, overlap: 1 }, /overlap must be a boolean/],
   [{ at: 1, maxHold: 0 }, /maxHold must be from 1/],
   [{ at: 1, attempts: 0 }, /attempts must be a whole number from 1/],
