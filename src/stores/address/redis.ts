@@ -73,7 +73,7 @@ const EXTRA_PARAMETERS: Readonly<Record<RedisAddressKind, readonly string[]>> = 
 
 /** The normalised names of other clients' timeout, retry and pool settings. None can select other locks. */
 const HARMLESS_PARAMETER =
-  /^(clientname|poolfifo)$|(?<!watchdog)timeout|retr(y|ies)|keepalive|healthcheck|poolsize|^connmax|(conns|connections)$/
+  /^(clientname|pool|poolfifo|maxidle|reconnectattempts)$|(?<!watchdog)timeout|retr(y|ies)|keepalive|healthcheck|poolsize|^connmax|(conns|connections)$/
 
 /**
  * Parses the address of a Redis server, Unix socket, Sentinel set or cluster.
