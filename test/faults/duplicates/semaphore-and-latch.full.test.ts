@@ -210,6 +210,8 @@ describe.each(LIBRARIES)('with %s', (library) => {
       commandTimeout: 300,
     })
     await fixture.command('DEL', NAME, LATCH)
+    // trySetCount() would first count the replicas, and that reply would wait behind the held one.
+    await holdfast.countDownLatch('other').trySetCount(1)
     const unknown = { code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' }
     const held = [proxy.holdReplies(answers('set')), proxy.holdReplies(answers('set-count'))]
     const calls = [markHandled(semaphore.trySet(4)), markHandled(latch.trySetCount(6))]
