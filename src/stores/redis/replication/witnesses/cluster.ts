@@ -1,4 +1,5 @@
 /** The witness in a cluster: the other primaries, as `CLUSTER NODES` on this one reports them. */
+import { listedReplicas } from '../../../../engine/replicas.js'
 import { AdapterError, type ClientAdapter } from '../../clients/adapter.js'
 import { withReplyTimeout } from '../../errors.js'
 import { peersToBlockElection, SILENCE_MARGIN_MS } from './witness.js'
@@ -14,22 +15,20 @@ export interface ClusterNode {
   /** When the oldest unanswered ping was sent, or 0 if every ping was answered. */
   readonly pingAtMs: number
   readonly pongAtMs: number
-  readonly isConnected: boolean
   readonly hasSlots: boolean
 }
 
 /** Parses the reply to `CLUSTER NODES`, and leaves out the lines that describe no node. */
 export function parseClusterNodes(reply: string): readonly ClusterNode[] {
-  const lines = reply.matchAll(/^(\S+) ([^\s@]+)\S* (\S+) (\S+) (\d+) (\d+) \d+ (\S+)( \d)?/gm)
+  const lines = reply.matchAll(/^(\S+) ([^\s@]+)\S* (\S+) (\S+) (\d+) (\d+) \d+ \S+( \d)?/gm)
   return [...lines].map(
-    ([, id = '', address = '', flags = '', primaryId, pingAtMs, pongAtMs, link, slots]) => ({
+    ([, id = '', address = '', flags = '', primaryId, pingAtMs, pongAtMs, slots]) => ({
       id,
       address,
       isMyself: flags.split(',').includes('myself'),
       primaryId: primaryId === '-' ? undefined : primaryId,
       pingAtMs: Number(pingAtMs),
       pongAtMs: Number(pongAtMs),
-      isConnected: link === 'connected',
       hasSlots: slots !== undefined,
     }),
   )
@@ -65,21 +64,12 @@ export function judgeCluster(
   }
 }
 
-/** Whether the primary's link to a replica has broken so recently that no ping is overdue yet. */
-export function showsFreshLoss(nodes: readonly ClusterNode[]): boolean {
-  const myself = nodes.find(({ isMyself }) => isMyself)
-  return nodes.some(
-    ({ primaryId, isConnected, pingAtMs }) => primaryId === myself?.id && !isConnected && pingAtMs === 0,
-  )
-}
-
 /** Asks one primary of a cluster when it last heard from its replicas and from the other primaries. */
 export class ClusterWitness implements Witness {
   silent: SilentServers | undefined
   readonly #adapter: ClientAdapter
   readonly #timeoutMs: number
-  /** Undefined until the first reply. */
-  #lostReplicaAtMs: number | undefined
+  #lostReplicaAtMs = 0
   /** Set until a reply tells the primary's time. */
   #hasUndatedLoss = false
 
@@ -92,12 +82,15 @@ export class ClusterWitness implements Witness {
   async ask(question: Question): Promise<Testimony | 'absent'> {
     this.#hasUndatedLoss ||= question.hasJustLostReplica
     const nodes = await this.#readNodes(question.key)
-    const nowMs = Math.max(...nodes.map(({ pongAtMs }) => pongAtMs))
-    if (this.#hasUndatedLoss) this.#lostReplicaAtMs = nowMs
-    this.#lostReplicaAtMs ??= showsFreshLoss(nodes) ? nowMs : 0
-    this.#hasUndatedLoss = false
     const myself = nodes.find(({ isMyself }) => isMyself)
-    const silent = nodes.filter(({ primaryId, pingAtMs }) => primaryId === myself?.id && pingAtMs > 0)
+    const replicas = nodes.filter(({ primaryId }) => primaryId === myself?.id)
+    const { online, syncing } = listedReplicas(question.info)
+    // A replica that is missing when we first hear of it may have only just left. Its link proves nothing, because one
+    // that the primary is still trying to open shows as `connected`.
+    if (this.#hasUndatedLoss || replicas.length > Math.max(question.known, online + syncing.length))
+      this.#lostReplicaAtMs = Math.max(...nodes.map(({ pongAtMs }) => pongAtMs))
+    this.#hasUndatedLoss = false
+    const silent = replicas.filter(({ pingAtMs }) => pingAtMs > 0)
     this.silent = { replicas: silent.map(({ address }) => address) }
     return judgeCluster(nodes, question, this.#lostReplicaAtMs)
   }

@@ -11,6 +11,12 @@ import { readingOf, RECORDINGS, type Scene } from './recordings.js'
 
 const nodesOf = ({ replies: [reply = ''] }: Scene) => parseClusterNodes(reply)
 const judge = (scene: Scene) => judgeCluster(nodesOf(scene), { ...readingOf(scene), known: 1 }, 0)
+const questionIn = (scene: Scene) => ({ ...readingOf(scene), key: '', known: 0, hasJustLostReplica: false })
+
+function witnessReplying(...replies: string[]): ClusterWitness {
+  const adapter: Partial<ClientAdapter> = { query: () => Promise.resolve(replies.shift() ?? null) }
+  return new ClusterWitness(adapter as ClientAdapter, 60_000)
+}
 
 describe.each(RECORDINGS)('the witness in a cluster of $server', ({ cluster }) => {
   test.for([
@@ -22,16 +28,34 @@ describe.each(RECORDINGS)('the witness in a cluster of $server', ({ cluster }) =
     expect(judge(cluster[scene])).toEqual({ known: 1, promotable })
   })
 
-  test('counts a replica that has only just died, even in a new process, until the others have outlived it', async () => {
-    const replies = [cluster.justKilled, cluster.justKilled, cluster.dead].flatMap((scene) => scene.replies)
-    const adapter: Partial<ClientAdapter> = { query: () => Promise.resolve(replies.shift() ?? null) }
-    const witness = new ClusterWitness(adapter as ClientAdapter, 60_000)
-    const ask = () =>
-      witness.ask({ ...readingOf(cluster.justKilled), key: '', known: 0, hasJustLostReplica: false })
-    expect([await ask(), await ask(), await ask()]).toMatchObject(
-      [1, 1, 0].map((promotable) => ({ promotable })),
-    )
+  // A link that the primary is still trying to open shows as `connected`.
+  test.for(['disconnected', 'connected'])(
+    'counts a lost replica whose link shows as %s, even in a new process, until the others have outlived it',
+    async (link) => {
+      const lost = cluster.justKilled.replies.join().replace('disconnected', link)
+      const witness = witnessReplying(lost, lost, ...cluster.dead.replies)
+      const ask = (known: number) => witness.ask({ ...questionIn(cluster.justKilled), known })
+      expect([await ask(0), await ask(1), await ask(1)]).toMatchObject(
+        [1, 1, 0].map((promotable) => ({ promotable })),
+      )
+    },
+  )
+
+  test('counts a replica that joined and was lost while the process was idle', async () => {
+    const lost = cluster.justKilled.replies.join()
+    const witness = witnessReplying(lost.replace(/^.* disconnected$/m, ''), lost)
+    const ask = () => witness.ask(questionIn(cluster.justKilled))
+    expect([await ask(), await ask()]).toMatchObject([{ promotable: 0 }, { promotable: 1 }])
   })
+
+  test.for(['wait_bgsave', 'online'])(
+    'lets a new process go on at once without a replica that is listed as %s but not in sync',
+    async (state) => {
+      const info = cluster.healthy.info.replace(/state=online,offset=\d+/, `state=${state},offset=0`)
+      const witness = witnessReplying(cluster.healthy.replies.join().replace(/ \d{13}( \d{13})/g, ' 0$1'))
+      expect(await witness.ask(questionIn({ info, replies: [] }))).toEqual({ known: 1, promotable: 0 })
+    },
+  )
 
   test('remembers that a replica has just left the list, even if CLUSTER NODES then fails', async () => {
     const withoutPings = cluster.healthy.replies.join().replace(/ \d{13}( \d{13})/g, ' 0$1')
@@ -86,7 +110,6 @@ test.for([
     primaryId: undefined,
     pingAtMs: 0,
     pongAtMs: 0,
-    isConnected: true,
     hasSlots: true,
   }
   const withAnswering = (count: number): readonly ClusterNode[] => [
