@@ -208,6 +208,15 @@ it.each([{}, { leaseTime: 600_000 }])(
   },
 )
 
+it('frequent renewals of many locks delay no signal', async () => {
+  const { clock, lock, engine } = runtimeFixture()
+  Object.assign(engine, { evictsIdleKeys: true })
+  await Promise.all(Array.from({ length: 4_000 }, (_, i) => lock(String(i)).acquire()))
+  const { signal } = await lock().acquire({ maxHold: 1_050 })
+  await clock.advance(1_050)
+  expect(signal.reason).toMatchObject({ reason: 'max-hold' })
+})
+
 it('a lease is checked after extend() has ended its renewal', async () => {
   const { clock, lock, store } = runtimeFixture()
   const lease = await lock().acquire()
