@@ -76,7 +76,7 @@ export class ConfirmedWrites {
   #createRunner(kind: Kind): ScriptRunner {
     return new ScriptSender(this.#router, {
       canUseClientConnection: ({ keys: [key = ''] }) => this.#replicas.needsNoAcks(key),
-      run: (definition, call, delivery) => this.#run({ definition, call, delivery, ...kind }),
+      run: (request) => this.#run({ ...request, ...kind }),
       checkResent: (request, reply) =>
         this.#confirm({ ...request, ...kind }, { reply, requirement: undefined, mayBeResent: true }),
     })

@@ -42,7 +42,7 @@ export class SwitchoverFallback {
     this.#replicaTracker = replication
     this.#dedicatedRunner = new ScriptSender(router, {
       canUseClientConnection: () => false,
-      run: ({ decode }, call, delivery) =>
+      run: ({ definition: { decode }, call, delivery }) =>
         router.adapter
           .runAndWait(call, delivery, noAcksRequired)
           .then(({ reply }) => decode(reply), router.translateError),
