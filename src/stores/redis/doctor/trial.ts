@@ -23,7 +23,8 @@ export async function tryLock(
   const { timeoutMs, trial } = options
   const { engine, replicas } = trial
   // A lock would never expire if PEXPIRE were denied, so it is tried only if its commands have been probed.
-  const type = 'value' in missing && requiredCommands(options).includes('hset') ? 'lock' : 'mutex'
+  const probed = 'value' in missing ? requiredCommands(options) : []
+  const type = ACL_REQUIREMENTS.lock.commands.every((command) => probed.includes(command)) ? 'lock' : 'mutex'
   const denied = 'value' in missing ? missing.value.flatMap(({ commands }) => commands) : []
   const lacking = ACL_REQUIREMENTS[type].commands.filter((command) => denied.includes(command))
   if (lacking.length > 0) return { cause: 'permissions', why: `it needs +${lacking.join(' +')}` }

@@ -106,6 +106,7 @@ test("a new instance names a cluster's lost replica", SLOW, async () => {
   // The other primary cannot vouch that there was no failover.
   freeze(await cluster.primaryOf(slotOf('b')))
   await replica.kill()
+  await expect(holdfast.lock('{a}').tryAcquire()).rejects.toMatchObject({ acks: 0, wanted: 1 })
   // A new instance learns the name only from an unanswered ping.
   const isMissed = async () =>
     parseClusterNodes(String(await primary.send('CLUSTER', 'NODES'))).some(
@@ -126,4 +127,11 @@ test('the doctor tells a user who may not write that it could not try a lock, an
   )
   expect(codesIn(report)).toContain('no-replica')
   expect(codesIn(report)).not.toContain('trial-failed')
+})
+
+test("the doctor's trial leaves no lock behind for a user who may not set a TTL", async () => {
+  await using server = await startRedis({ config: ['user default on nopass ~* &* +@all -pexpire'] })
+  await using holdfast = await connect(server.url)
+  await holdfast.doctor({ objects: ['redisGuard'] })
+  await eventually(async () => (await server.send('DBSIZE')) === 0, 'the server is empty')
 })
