@@ -195,7 +195,7 @@ it.each(['a reconnection', 'a sleep'])(
 )
 
 it.each([{}, { leaseTime: 600_000 }])(
-  'a lease with %j is renewed every second while the store evicts idle keys',
+  'a lease with %j is touched every second while the store evicts idle keys',
   async (options) => {
     const { clock, lock, engine } = runtimeFixture()
     await lock().acquire(options)
@@ -207,6 +207,15 @@ it.each([{}, { leaseTime: 600_000 }])(
     expect([await renewalsInFiveSeconds(true), await renewalsInFiveSeconds(false)]).toEqual([5, 0])
   },
 )
+
+it('fixed leases are only checked while the store evicts idle keys, because a delayed renewal would prolong them', async () => {
+  const { clock, lock, engine } = runtimeFixture()
+  Object.assign(engine, { evictsIdleKeys: true })
+  await lock('a').acquire({ leaseTime: 60_000 })
+  await lock('b').acquire({ leaseTime: 90_000 })
+  await clock.advance(1_000)
+  expect(engine.requests.filter(({ op }) => op === 'lock.renew').map(isCheck)).toEqual([true])
+})
 
 it('frequent renewals of many locks delay no signal', async () => {
   const { clock, lock, engine } = runtimeFixture()

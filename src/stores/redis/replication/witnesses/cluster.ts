@@ -21,17 +21,15 @@ export interface ClusterNode {
 /** Parses the reply to `CLUSTER NODES`, and leaves out the lines that describe no node. */
 export function parseClusterNodes(reply: string): readonly ClusterNode[] {
   const lines = reply.matchAll(/^(\S+) ([^\s@]+)\S* (\S+) (\S+) (\d+) (\d+) \d+ \S+( \d)?/gm)
-  return [...lines].map(
-    ([, id = '', address = '', flags = '', primaryId, pingAtMs, pongAtMs, slots]) => ({
-      id,
-      address,
-      isMyself: flags.split(',').includes('myself'),
-      primaryId: primaryId === '-' ? undefined : primaryId,
-      pingAtMs: Number(pingAtMs),
-      pongAtMs: Number(pongAtMs),
-      hasSlots: slots !== undefined,
-    }),
-  )
+  return [...lines].map(([, id = '', address = '', flags = '', primaryId, pingAtMs, pongAtMs, slots]) => ({
+    id,
+    address,
+    isMyself: flags.split(',').includes('myself'),
+    primaryId: primaryId === '-' ? undefined : primaryId,
+    pingAtMs: Number(pingAtMs),
+    pongAtMs: Number(pongAtMs),
+    hasSlots: slots !== undefined,
+  }))
 }
 
 /**
