@@ -28,7 +28,7 @@ export async function zookeeperEnvironment(
 ): Promise<Environment> {
   const server = await start()
   const admin = new AdminClient(await openTestSession(server.url, { timeoutMs: 30_000 }))
-  const engines = new EngineSpy()
+  const engines = new EngineSpy(new URL(server.url).host)
   const env: Environment = {
     server: undefined,
     holdfast: async (options) => closeAfterTest(env, await connect(server.url, { ...defaults, ...options })),
@@ -152,7 +152,8 @@ class EngineSpy {
   /** Queued owners. Their release only removes a queue node, so it does not count as an operation. */
   readonly #queued = new Set<string>()
 
-  constructor() {
+  /** Only the operations on `host` count, because an engine from the worker's previous file may still be retrying. */
+  constructor(host: string) {
     // The mock below calls the original method with the correct `this`.
     const { value: execute } = Object.getOwnPropertyDescriptor(ZooKeeperEngine.prototype, 'execute') as {
       value: (this: ZooKeeperEngine, operation: Operation, delivery: Delivery) => Promise<unknown>
@@ -170,7 +171,7 @@ class EngineSpy {
       delivery,
     ) {
       if ('owner' in operation) byClient.set(clientOf(operation.owner), this)
-      count(operation)
+      if (this.endpoint.address.includes(host)) count(operation)
       const reply = (await execute.call(this, operation, delivery)) as { outcome?: string }
       if ('owner' in operation && reply.outcome === 'queued') queued.add(operation.owner)
       else if ('owner' in operation && reply.outcome === 'granted') queued.delete(operation.owner)
