@@ -14,6 +14,8 @@ const RESTART_OBSTACLE =
 /** How long after an eviction more of them are expected. */
 const EVICTION_MEMORY_MS = 30_000
 
+const MIN_REPEAT_MS = 100
+
 const ignore = (): void => undefined
 
 /** Withholds new locks while a server may have dropped held ones, and their holders cannot know that yet. */
@@ -80,7 +82,7 @@ export class GrantGate {
     for (const name of names) this.#refresh(name, sentAtMs)
     return pendingReply.then((reply) => {
       if (!isGranted(reply) || this.#isOpen(names, sentAtMs)) return reply
-      return this.#holdBack(names, sentAtMs, delivery)
+      return this.#holdBack(operation, sentAtMs, delivery)
         .then((hasPaused) =>
           hasPaused && !delivery.abandoned ? this.#repeat<O>(operation, delivery) : reply,
         )
@@ -95,7 +97,8 @@ export class GrantGate {
   async #repeat<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     const sentAtMs = this.#clock.now()
     const reply = await this.#engine.execute(operation, delivery)
-    recordConfirmingSend(delivery, sentAtMs)
+    // The acquire may have been repeated once more.
+    recordConfirmingSend(delivery, Math.max(sentAtMs, delivery.firstSentAtMs))
     return reply
   }
 
@@ -109,10 +112,10 @@ export class GrantGate {
     return true
   }
 
-  /** Resolves to true after the pause that a restart requires, and otherwise to false. Rejects if locks are evicted. */
-  async #holdBack(names: readonly string[], sentAtMs: number, delivery: Delivery): Promise<boolean> {
+  /** Resolves to true if it has waited because of a restart, and otherwise to false. Rejects if locks are evicted. */
+  async #holdBack(operation: AcquireOperation, sentAtMs: number, delivery: Delivery): Promise<boolean> {
     let pauseMs = 0
-    for (const name of names) {
+    for (const name of namesOf(operation)) {
       // The reading that is under way may fail, or may precede a reconnection. The next one follows the grant.
       if (this.#state.current(name, sentAtMs) === undefined) await this.#state.read(name).catch(ignore)
       let reading = await this.#currentReading(name, sentAtMs)
@@ -126,7 +129,9 @@ export class GrantGate {
     }
     if (pauseMs === 0) return false
     delivery.obstacle = RESTART_OBSTACLE
-    await pause(this.#clock, pauseMs, false)
+    // A lease that expired in the pause would lose its turn in a fair lock. The repeated acquire waits for the rest.
+    const renewalMs = 'leaseMs' in operation ? Math.max(MIN_REPEAT_MS, operation.leaseMs / 3) : Infinity
+    await pause(this.#clock, Math.min(pauseMs, renewalMs), false)
     return true
   }
 

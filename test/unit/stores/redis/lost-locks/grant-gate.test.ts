@@ -41,6 +41,33 @@ test('a grant is not admitted by a reading that was under way when the client re
   expect(delivery.obstacle).toMatch(/has just restarted/)
 })
 
+test('a lease that is shorter than the pause after a restart does not expire in it, and so keeps its turn', async () => {
+  const clock = new ManualClock()
+  let info = 'run_id:old\r\nserver_time_usec:100000000\r\nuptime_in_seconds:100'
+  const adapter = { connectionGeneration: 0, primaryOf: () => '', query: () => Promise.resolve(info) }
+  const state = new ServerState(adapter as Partial<ClientAdapter> as ClientAdapter, clock, 60_000)
+  const [acquire, delivery] = [{ ...ACQUIRE, leaseMs: 900 }, newDelivery()]
+  const sentAt: number[] = []
+  const execute = () => {
+    sentAt.push(clock.now())
+    return gate.admit<typeof acquire>(
+      acquire,
+      Promise.resolve({ outcome: 'granted' }),
+      delivery,
+    ) as Promise<never>
+  }
+  const gate: GrantGate = new GrantGate(state, clock, { execute })
+  await state.read('a')
+  info = 'run_id:new\r\nserver_time_usec:101000000\r\nuptime_in_seconds:0'
+  adapter.connectionGeneration = 1
+  const startMs = clock.now()
+  const reply = markHandled(execute())
+  await clock.advance(10_000)
+  expect(await reply).toEqual({ outcome: 'granted' })
+  expect(sentAt.map((atMs) => atMs - startMs)).toEqual([0, 300, 600, 900, 1_200, 1_500, 1_800, 2_000])
+  expect(delivery.firstSentAtMs).toBe(startMs + 2_000)
+})
+
 test('a grant that is withheld because of evictions has an unknown outcome, so that the caller undoes it', async () => {
   const full = { run_id: 'a', uptime_in_seconds: 1, maxmemory: 1, used_memory: 1 }
   let evicted = 0
