@@ -30,7 +30,9 @@ test('a claim that is answered after the task has given up does not block later 
     if (reason === 'coordinator-error') gaveUp.open()
   })
   let runs = 0
-  task.on('execution:finished', () => void runs++)
+  task.on('execution:finished', () => {
+    runs += 1
+  })
   await gaveUp.opened
   await expect.poll(() => runs).toBeGreaterThan(0)
 }, 60_000)
