@@ -23,6 +23,7 @@ import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shap
 import { eventuallySlow } from '../../support/eventually.js'
 import { readPage } from '../../support/manual.js'
 import { collectWarnings } from './warnings.js'
+import { oneAtATime } from '../../support/databases/one-at-a-time.js'
 
 /** An application connection that runs transactions. */
 export interface UserConnection {
@@ -307,10 +308,11 @@ export function confirmSuite(profile: DatabaseProfile, { pool, connect }: Confir
     test('can run concurrently for several leases in one transaction, and so can SqlGuard.check()', async () => {
       const holdfast = holdfastOf()
       const leases = await Promise.all(['x', 'y', 'z'].map((name) => holdfast.lock(name).acquire()))
-      const { query, end } = await (Object.values(shapes)[0] as ConnectShaped)(server.url)
+      const connection = await (Object.values(shapes)[0] as ConnectShaped)(server.url)
       onTestFinished(async () => {
-        await end()
+        await connection.end()
       })
+      const query = oneAtATime(connection.query)
       await query('BEGIN', [])
       await Promise.all(leases.map((lease) => lease.confirm(query)))
       await Promise.all(leases.map(({ lock }) => guard.check(query, lock, 1)))
