@@ -1,13 +1,13 @@
 // `npm run bench`: runs the benchmark cases. Contenders are compared in interleaved rounds on one machine.
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { startRedis } from '../test/support/server.js'
+import { startRedis } from '../test/support/server.ts'
 import { ensureDependencies } from '../tools/dependencies.mjs'
-import { CASES } from './cases/index.js'
+import { CASES } from './cases/index.ts'
 import { labelOf } from './contenders/index.mjs'
-import { formatTable, writePage } from './page/page.js'
-import { describeSetup, formatFile, readVersion, saveResult } from './page/results.js'
-import type { BenchContext, Case, Workload } from './support/case.js'
+import { formatTable, writePage } from './page/page.ts'
+import { describeSetup, formatFile, readVersion, saveResult } from './page/results.ts'
+import type { BenchContext, Case, Workload } from './support/case.ts'
 
 const ROUNDS = 5
 const SLICE_MS = 500

@@ -1,6 +1,6 @@
 /** Parses the demo's command line. */
 import { parseArgs } from 'node:util'
-import { describeAddress } from '../src/index.js'
+import { describeAddress } from '../src/index.ts'
 
 export interface DemoArguments {
   readonly command: 'demo' | 'story' | 'help'

@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { EventEmitter } from 'node:events'
 import { readFile, writeFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Holdfast, Lease, RenewOkEvent } from '../src/index.js'
+import type { Holdfast, Lease, RenewOkEvent } from '../src/index.ts'
 
 /**
  * A job in which a worker holds the lock once, for `workMs`. Printed times are relative to `sceneStartMs`.

@@ -1,11 +1,11 @@
 /** The entry point of `npm run demo`. */
 import { constants } from 'node:os'
-import { HELP, readArguments, UsageError, type DemoArguments } from './arguments.js'
-import { summarize } from './output.js'
-import { showCounter, showReentry, showTurns } from './scenes.js'
-import { NoServerError, openStore } from './store.js'
-import { showStory } from './story.js'
-import { createWorkers } from './workers.js'
+import { HELP, readArguments, UsageError, type DemoArguments } from './arguments.ts'
+import { summarize } from './output.ts'
+import { showCounter, showReentry, showTurns } from './scenes.ts'
+import { NoServerError, openStore } from './store.ts'
+import { showStory } from './story.ts'
+import { createWorkers } from './workers.ts'
 
 // The demo stops connecting soon after the warning of a slow connection, and its error gives the same cause.
 for (const print of process.listeners('warning'))

@@ -2,10 +2,10 @@
 import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { monotonicMs } from './jobs.js'
-import { printHeading, printVerdict } from './output.js'
-import { LOCK_TTL_MS, removeFolder } from './store.js'
-import type { Worker } from './workers.js'
+import { monotonicMs } from './jobs.ts'
+import { printHeading, printVerdict } from './output.ts'
+import { LOCK_TTL_MS, removeFolder } from './store.ts'
+import type { Worker } from './workers.ts'
 
 /** Two workers request the same lock at the same time, and hold it one after the other. */
 export async function showTurns(workers: readonly Worker[], workMs: number): Promise<boolean> {

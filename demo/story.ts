@@ -1,9 +1,9 @@
 /** Shows three ways in which a plain `SET NX` lock fails, each followed by the same steps with Holdfast. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
-import { createHoldfast, type Holdfast, type Lease } from '../src/index.js'
-import { printHeading, printVerdict } from './output.js'
-import type { StoreConfig } from './store.js'
+import { createHoldfast, type Holdfast, type Lease } from '../src/index.ts'
+import { printHeading, printVerdict } from './output.ts'
+import type { StoreConfig } from './store.ts'
 
 type Actor = 'A' | 'B' | 'C'
 

@@ -1,8 +1,8 @@
 /** The entry point of a worker process. It handles the demo's requests, and exits when the demo disconnects. */
-import { connect } from '../src/index.js'
-import { runJob, type Job, type JobResult, type WorkerContext } from './jobs.js'
-import { summarize } from './output.js'
-import type { StoreConfig } from './store.js'
+import { connect } from '../src/index.ts'
+import { runJob, type Job, type JobResult, type WorkerContext } from './jobs.ts'
+import { summarize } from './output.ts'
+import type { StoreConfig } from './store.ts'
 
 /** A message from the demo. The first one is always `connect`. */
 export type WorkerRequest =

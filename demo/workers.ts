@@ -1,10 +1,10 @@
 /** Starts the workers, sends them jobs and stops them. */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { connect, describeAddress } from '../src/index.js'
-import { runJob, type Job, type JobResult } from './jobs.js'
-import type { StoreConfig } from './store.js'
-import type { WorkerReply, WorkerRequest } from './worker-process.js'
+import { connect, describeAddress } from '../src/index.ts'
+import { runJob, type Job, type JobResult } from './jobs.ts'
+import type { StoreConfig } from './store.ts'
+import type { WorkerReply, WorkerRequest } from './worker-process.ts'
 
 export interface Worker {
   readonly name: string

@@ -3,16 +3,16 @@
  * analyses the recorded history. See `--help`. The last line of output counts the passed and failed checks.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
-import { deploymentsOf, type Deployment } from './runner/deployments.js'
-import { HELP, parseArguments, type RunOptions } from './runner/arguments.js'
-import { runJob } from './runner/jobs.js'
-import { MUTANTS, type Mutant } from './mutants.js'
-import { renderReport, type UnfinishedDeployment } from './report/report-page.js'
-import { speaksRedis } from './topologies/topology.js'
-import { renderKnownLimits, type LimitResult } from '../test/faults/limits/report-section.js'
-import { KNOWN_LIMITS } from '../test/faults/limits/known-limits.js'
-import type { Verdict } from '../test/faults/limits/fixture.js'
-import { clientsOf, crashHandler, type Counts, type Outcome } from './runner/trials.js'
+import { deploymentsOf, type Deployment } from './runner/deployments.ts'
+import { HELP, parseArguments, type RunOptions } from './runner/arguments.ts'
+import { runJob } from './runner/jobs.ts'
+import { MUTANTS, type Mutant } from './mutants.ts'
+import { renderReport, type UnfinishedDeployment } from './report/report-page.ts'
+import { speaksRedis } from './topologies/topology.ts'
+import { renderKnownLimits, type LimitResult } from '../test/faults/limits/report-section.ts'
+import { KNOWN_LIMITS } from '../test/faults/limits/known-limits.ts'
+import type { Verdict } from '../test/faults/limits/fixture.ts'
+import { clientsOf, crashHandler, type Counts, type Outcome } from './runner/trials.ts'
 
 /** Reproduces each known scenario in which a lock can have two holders, then repeats it with each remedy. */
 async function demonstrateKnownLimits(): Promise<Counts & { readonly results: readonly LimitResult[] }> {

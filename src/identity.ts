@@ -1,7 +1,7 @@
 import { hostname } from 'node:os'
-import { abbreviate } from './util/abbreviate.js'
-import { describeValue } from './util/errors.js'
-import { assertString, rejectUnknownKeys } from './options/option-checks.js'
+import { abbreviate } from './util/abbreviate.ts'
+import { describeValue } from './util/errors.ts'
+import { assertString, rejectUnknownKeys } from './options/option-checks.ts'
 
 /**
  * The details that a `Holdfast` publishes about its process, so that other processes can see who holds a

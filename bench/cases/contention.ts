@@ -8,13 +8,13 @@ import {
   SIMPLE_REDIS_MUTEX,
   type Contender,
 } from '../contenders/index.mjs'
-import { interleave, type BenchContext, type Case } from '../support/case.js'
-import { runContention } from '../support/contention.js'
-import { Workers } from '../support/processes.js'
-import { REDISSON, startRedisson } from '../support/redisson.js'
-import { median } from '../support/statistics.js'
-import { tabulate, type Metric, type Table } from '../support/table.js'
-import type { ContentionResult } from '../support/timeline.js'
+import { interleave, type BenchContext, type Case } from '../support/case.ts'
+import { runContention } from '../support/contention.ts'
+import { Workers } from '../support/processes.ts'
+import { REDISSON, startRedisson } from '../support/redisson.ts'
+import { median } from '../support/statistics.ts'
+import { tabulate, type Metric, type Table } from '../support/table.ts'
+import type { ContentionResult } from '../support/timeline.ts'
 
 const CALLERS_PER_PROCESS = 16
 /** The processes share the grants, and their compilers share the cores, so more of them take longer to warm up. */

@@ -1,14 +1,14 @@
 /** Measures what many instances that wait for one full semaphore cost Redis. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { LOCK, REDIS_SEMAPHORE, type Contender } from '../contenders/index.mjs'
-import { interleave, type BenchContext, type Case } from '../support/case.js'
-import { Workers } from '../support/processes.js'
-import { startRelay } from '../support/relay.js'
-import { buildReleased } from '../support/release.js'
-import { cpuTimeMicros } from '../support/server-stats.js'
-import { median, sum } from '../support/statistics.js'
-import { tabulate, type Metric, type Table } from '../support/table.js'
-import { analyzeRound, type ContentionResult } from '../support/timeline.js'
+import { interleave, type BenchContext, type Case } from '../support/case.ts'
+import { Workers } from '../support/processes.ts'
+import { startRelay } from '../support/relay.ts'
+import { buildReleased } from '../support/release.ts'
+import { cpuTimeMicros } from '../support/server-stats.ts'
+import { median, sum } from '../support/statistics.ts'
+import { tabulate, type Metric, type Table } from '../support/table.ts'
+import { analyzeRound, type ContentionResult } from '../support/timeline.ts'
 import { verify } from '../support/verify.mjs'
 
 const LEAD_IN_SLICES = 3

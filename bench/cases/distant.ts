@@ -2,7 +2,7 @@
  * Measures how long a process with high network latency waits for a lock. A second process, which runs next
  * to the server, acquires the same lock repeatedly.
  */
-import { startProxy } from '../../test/support/proxy.js'
+import { startProxy } from '../../test/support/proxy.ts'
 import {
   LOCK,
   NODE_REDISSON,
@@ -10,11 +10,11 @@ import {
   SIMPLE_REDIS_MUTEX,
   type Contender,
 } from '../contenders/index.mjs'
-import { interleave, type BenchContext, type Case } from '../support/case.js'
-import { Worker } from '../support/processes.js'
-import { median } from '../support/statistics.js'
-import { tabulate, type Table } from '../support/table.js'
-import { analyzeRound, verifyExclusion, type Timeline } from '../support/timeline.js'
+import { interleave, type BenchContext, type Case } from '../support/case.ts'
+import { Worker } from '../support/processes.ts'
+import { median } from '../support/statistics.ts'
+import { tabulate, type Table } from '../support/table.ts'
+import { analyzeRound, verifyExclusion, type Timeline } from '../support/timeline.ts'
 import { verify } from '../support/verify.mjs'
 
 const CONTENDERS = [LOCK, { ...REDIS_SEMAPHORE, retryMs: 1 }, NODE_REDISSON, SIMPLE_REDIS_MUTEX]

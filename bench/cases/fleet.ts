@@ -7,14 +7,14 @@ import {
   REDIS_SEMAPHORE,
   type Contender,
 } from '../contenders/index.mjs'
-import { interleave, type BenchContext, type Case } from '../support/case.js'
-import { FLEET_STORES, measureRoundTrip, type FleetServer, type FleetStore } from '../support/fleet-stores.js'
-import { Workers } from '../support/processes.js'
-import { startRelay } from '../support/relay.js'
-import { buildReleased } from '../support/release.js'
-import { quantile, sum } from '../support/statistics.js'
-import { tabulate, type Metric, type Table } from '../support/table.js'
-import { analyzeRound, listWaits, verifyExclusion } from '../support/timeline.js'
+import { interleave, type BenchContext, type Case } from '../support/case.ts'
+import { FLEET_STORES, measureRoundTrip, type FleetServer, type FleetStore } from '../support/fleet-stores.ts'
+import { Workers } from '../support/processes.ts'
+import { startRelay } from '../support/relay.ts'
+import { buildReleased } from '../support/release.ts'
+import { quantile, sum } from '../support/statistics.ts'
+import { tabulate, type Metric, type Table } from '../support/table.ts'
+import { analyzeRound, listWaits, verifyExclusion } from '../support/timeline.ts'
 import { verify } from '../support/verify.mjs'
 
 const RELAY_DELAY_MS = 3

@@ -9,11 +9,11 @@ import {
   SIMPLE_REDIS_MUTEX,
   type Contender,
 } from '../contenders/index.mjs'
-import { interleave, type BenchContext, type Case } from '../support/case.js'
-import { runContention } from '../support/contention.js'
-import { Workers } from '../support/processes.js'
-import { tabulate, type Table } from '../support/table.js'
-import { verifyWaiting, wakeUpMetric } from '../support/timeline.js'
+import { interleave, type BenchContext, type Case } from '../support/case.ts'
+import { runContention } from '../support/contention.ts'
+import { Workers } from '../support/processes.ts'
+import { tabulate, type Table } from '../support/table.ts'
+import { verifyWaiting, wakeUpMetric } from '../support/timeline.ts'
 
 const HOLD_MS = 50
 /** Longer rounds and more locks yield more wake-ups. */

@@ -1,9 +1,9 @@
 /** Measures the client's cost of renewing many held locks. */
 import { LOCK, REDIS_SEMAPHORE, withPipelining } from '../contenders/index.mjs'
-import { interleave, type BenchContext, type Case } from '../support/case.js'
-import { holdLocks, measureRenewals, verifyHeld, type RenewalCost } from '../support/holding.js'
-import { median } from '../support/statistics.js'
-import { tabulate, type Table } from '../support/table.js'
+import { interleave, type BenchContext, type Case } from '../support/case.ts'
+import { holdLocks, measureRenewals, verifyHeld, type RenewalCost } from '../support/holding.ts'
+import { median } from '../support/statistics.ts'
+import { tabulate, type Table } from '../support/table.ts'
 
 const LOCK_COUNT = 10_000
 const MAX_ROUNDS = 3

@@ -7,11 +7,11 @@ import {
   withPipelining,
   type Contender,
 } from '../contenders/index.mjs'
-import type { BenchContext, Case } from '../support/case.js'
-import { DATABASES, urlOf, type Database } from '../support/databases.js'
-import { measurePairs } from '../support/pairs.js'
-import { startRelay } from '../support/relay.js'
-import type { Table } from '../support/table.js'
+import type { BenchContext, Case } from '../support/case.ts'
+import { DATABASES, urlOf, type Database } from '../support/databases.ts'
+import { measurePairs } from '../support/pairs.ts'
+import { startRelay } from '../support/relay.ts'
+import type { Table } from '../support/table.ts'
 
 const ROUND_TRIP_MS = 1
 

@@ -1,11 +1,11 @@
 /** Compares `permitSemaphore` with the semaphore of redis-semaphore. */
 import { LOCK, REDIS_SEMAPHORE, withPipelining, type Contender } from '../contenders/index.mjs'
-import { interleave, type BenchContext, type Case, type Workload } from '../support/case.js'
-import { runContention } from '../support/contention.js'
-import { measurePairs, type PairsOptions } from '../support/pairs.js'
-import { Workers } from '../support/processes.js'
-import { median } from '../support/statistics.js'
-import { tabulate, type Table } from '../support/table.js'
+import { interleave, type BenchContext, type Case, type Workload } from '../support/case.ts'
+import { runContention } from '../support/contention.ts'
+import { measurePairs, type PairsOptions } from '../support/pairs.ts'
+import { Workers } from '../support/processes.ts'
+import { median } from '../support/statistics.ts'
+import { tabulate, type Table } from '../support/table.ts'
 import { verify } from '../support/verify.mjs'
 
 const PERMITS = 4

@@ -1,14 +1,14 @@
 /** Compares `lock` on ZooKeeper with Curator. */
-import { startZookeeper } from '../../test/support/zookeeper/server.js'
+import { startZookeeper } from '../../test/support/zookeeper/server.ts'
 import { ensureZookeeper } from '../../tools/servers/zookeeper.mjs'
 import { LOCK } from '../contenders/index.mjs'
-import { interleave, type BenchContext, type Case } from '../support/case.js'
-import { CURATOR, startCurator } from '../support/curator.js'
-import { Workers } from '../support/processes.js'
-import { median } from '../support/statistics.js'
-import { joinTables, tabulate, type Table } from '../support/table.js'
-import { wakeUpMetric } from '../support/timeline.js'
-import { takeTurns, type TurnsOptions } from '../support/turns.js'
+import { interleave, type BenchContext, type Case } from '../support/case.ts'
+import { CURATOR, startCurator } from '../support/curator.ts'
+import { Workers } from '../support/processes.ts'
+import { median } from '../support/statistics.ts'
+import { joinTables, tabulate, type Table } from '../support/table.ts'
+import { wakeUpMetric } from '../support/timeline.ts'
+import { takeTurns, type TurnsOptions } from '../support/turns.ts'
 
 const HOLD_MS = 50
 const SLICES_PER_ROUND = 4

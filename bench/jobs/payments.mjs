@@ -18,8 +18,8 @@ const post = (port, user) =>
   })
 
 /**
- * @param {{ payments: import('../support/service.js').Payment[], ports: number[] }} input
- * @returns {Promise<import('../support/service.js').Answer[][]>} The answers to each payment.
+ * @param {{ payments: import('../support/service.ts').Payment[], ports: number[] }} input
+ * @returns {Promise<import('../support/service.ts').Answer[][]>} The answers to each payment.
  */
 export async function send({ payments, ports }) {
   const beginAt = performance.now()

@@ -60,7 +60,7 @@ async function makeCall(call, now) {
   call.endedAt = now()
 }
 
-/** @param {{ calls: import('../support/traffic.js').Call[], beginAt: number, callers: number, drainMs: number }} input */
+/** @param {{ calls: import('../support/traffic.ts').Call[], beginAt: number, callers: number, drainMs: number }} input */
 export async function run({ calls, beginAt, callers, drainMs }) {
   const now = () => Number(process.hrtime.bigint()) / 1e6 - beginAt
   await sleep(Math.max(0, -now()))

@@ -2,9 +2,9 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { format, type FormatConfig } from 'oxfmt'
-import type { RedisServer } from '../../test/support/server.js'
-import type { Case } from '../support/case.js'
-import type { Table } from '../support/table.js'
+import type { RedisServer } from '../../test/support/server.ts'
+import type { Case } from '../support/case.ts'
+import type { Table } from '../support/table.ts'
 
 export const ROOT = new URL('../../', import.meta.url)
 

@@ -1,8 +1,8 @@
 /** What a benchmark case is, and how its contenders take turns. */
-import type { RedisServer } from '../../test/support/server.js'
+import type { RedisServer } from '../../test/support/server.ts'
 import { labelOf, type Contender } from '../contenders/index.mjs'
-import { shuffled } from './statistics.js'
-import type { Measured, Table } from './table.js'
+import { shuffled } from './statistics.ts'
+import type { Measured, Table } from './table.ts'
 
 export interface BenchContext {
   readonly server: RedisServer

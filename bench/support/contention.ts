@@ -1,5 +1,5 @@
 /** Runs one round in which callers in several processes contend for locks. */
-import type { RedisServer } from '../../test/support/server.js'
+import type { RedisServer } from '../../test/support/server.ts'
 import type { Contender } from '../contenders/index.mjs'
 import {
   analyzeRound,
@@ -7,7 +7,7 @@ import {
   type ContentionResult,
   type ContentionOptions,
   type Timeline,
-} from './timeline.js'
+} from './timeline.ts'
 
 /** The workload of each process. Timestamps are in ms on the monotonic clock that all processes share. */
 export interface RunInput {

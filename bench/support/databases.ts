@@ -1,7 +1,7 @@
 /** The database servers that the benchmarks run on. */
-import { startMariadb } from '../../test/support/databases/mysql.js'
-import { startPostgres } from '../../test/support/databases/postgres.js'
-import type { DatabaseServer } from '../../test/support/databases/server.js'
+import { startMariadb } from '../../test/support/databases/mysql.ts'
+import { startPostgres } from '../../test/support/databases/postgres.ts'
+import type { DatabaseServer } from '../../test/support/databases/server.ts'
 import { ensureDatabase } from '../../tools/servers/databases.mjs'
 import type { Contender } from '../contenders/index.mjs'
 

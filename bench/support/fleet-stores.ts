@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Redis } from 'ioredis'
 import pg from 'pg'
-import { startPostgres } from '../../test/support/databases/postgres.js'
-import { startRedis } from '../../test/support/server.js'
+import { startPostgres } from '../../test/support/databases/postgres.ts'
+import { startRedis } from '../../test/support/server.ts'
 import { ensureDatabase } from '../../tools/servers/databases.mjs'
 import type { Contender } from '../contenders/index.mjs'
-import { median } from './statistics.js'
+import { median } from './statistics.ts'
 
 /** Holdfast opens up to four, and those of the previous contender may still be closing. */
 const CONNECTIONS_PER_PROCESS = 8

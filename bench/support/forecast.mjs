@@ -90,7 +90,7 @@ function readCosts({ columns, rows: [{ values }] }) {
 
 /**
  * Returns a row of formatted cells for each number of nodes. The capacities are for each activity alone.
- * @param {readonly import('./table.js').Table[]} costTables The results of `growth`: one server, and a cluster.
+ * @param {readonly import('./table.ts').Table[]} costTables The results of `growth`: one server, and a cluster.
  * @param {typeof DEFAULT_LOAD} load
  * @returns {Record<string, string>[]}
  */

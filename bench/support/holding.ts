@@ -1,8 +1,8 @@
 /** Runs a process that holds many locks on Redis. */
-import type { RedisServer } from '../../test/support/server.js'
+import type { RedisServer } from '../../test/support/server.ts'
 import type { Contender } from '../contenders/index.mjs'
-import { Worker } from './processes.js'
-import { sum } from './statistics.js'
+import { Worker } from './processes.ts'
+import { sum } from './statistics.ts'
 import { verify } from './verify.mjs'
 
 /** Locks are renewed every third of their TTL, so this gives one renewal per second. */

@@ -1,7 +1,7 @@
 /** Runs Java libraries as contenders. */
-import type { Turn, TurnsPlan } from '../../test/support/java-turns.js'
-import type { Participants, RunInput } from './contention.js'
-import type { Timeline } from './timeline.js'
+import type { Turn, TurnsPlan } from '../../test/support/java-turns.ts'
+import type { Participants, RunInput } from './contention.ts'
+import type { Timeline } from './timeline.ts'
 
 const WARM_UP_MS = 2_000
 // This JVM flag speeds up the start but disables the optimising compiler.

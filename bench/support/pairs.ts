@@ -1,9 +1,9 @@
 /** Measures the rate of uncontended acquire/release pairs, in short interleaved slices. */
 import { labelOf, type Contender } from '../contenders/index.mjs'
-import { interleave, type BenchContext } from './case.js'
-import { Worker } from './processes.js'
-import { median } from './statistics.js'
-import { joinTables, tabulate, type Table } from './table.js'
+import { interleave, type BenchContext } from './case.ts'
+import { Worker } from './processes.ts'
+import { median } from './statistics.ts'
+import { joinTables, tabulate, type Table } from './table.ts'
 import { becomesTrue, verify } from './verify.mjs'
 
 export interface Slice {

@@ -1,9 +1,9 @@
 /** The Java library Redisson as a contender. */
-import type { RedisServer } from '../../test/support/server.js'
-import { JavaPeer } from '../../test/compat/redisson/support/java-peer.js'
+import type { RedisServer } from '../../test/support/server.ts'
+import { JavaPeer } from '../../test/compat/redisson/support/java-peer.ts'
 import { ensureRedissonPeer, REDISSON_VERSIONS } from '../../tools/servers/redisson-peer.mjs'
 import type { Contender } from '../contenders/index.mjs'
-import { JavaProcesses, withFullJit, type JavaProcess } from './java.js'
+import { JavaProcesses, withFullJit, type JavaProcess } from './java.ts'
 
 const WATCHDOG_MS = 30_000
 

@@ -1,5 +1,5 @@
 /** Reads counters from a Redis server's INFO. */
-import type { RedisServer } from '../../test/support/server.js'
+import type { RedisServer } from '../../test/support/server.ts'
 
 /** Returns the server's total CPU time in microseconds. */
 export async function cpuTimeMicros(server: RedisServer): Promise<number> {

@@ -1,6 +1,6 @@
 /** Plans the requests of the service benchmark, and analyses their answers. */
-import { median, quantile, sum } from './statistics.js'
-import { DEFAULT_TRAFFIC, planCalls } from './traffic.js'
+import { median, quantile, sum } from './statistics.ts'
+import { DEFAULT_TRAFFIC, planCalls } from './traffic.ts'
 import { verify } from './verify.mjs'
 
 /** The settings, each of which `--set` can replace. */

@@ -1,7 +1,7 @@
 /** Analyses the timelines of callers that contended for locks. All timestamps come from one clock. */
 import { verify } from './verify.mjs'
-import { quantile } from './statistics.js'
-import type { Metric } from './table.js'
+import { quantile } from './statistics.ts'
+import type { Metric } from './table.ts'
 
 export interface ContentionOptions {
   readonly processes: number

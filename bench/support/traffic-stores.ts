@@ -2,12 +2,12 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { startMariadb, startMysql } from '../../test/support/databases/mysql.js'
-import { startZookeeper } from '../../test/support/zookeeper/server.js'
+import { startMariadb, startMysql } from '../../test/support/databases/mysql.ts'
+import { startZookeeper } from '../../test/support/zookeeper/server.ts'
 import { ensureDatabase } from '../../tools/servers/databases.mjs'
 import { ensureZookeeper } from '../../tools/servers/zookeeper.mjs'
 import type { Contender } from '../contenders/index.mjs'
-import { FLEET_STORES } from './fleet-stores.js'
+import { FLEET_STORES } from './fleet-stores.ts'
 
 export interface TrafficStore {
   readonly name: string

@@ -1,5 +1,5 @@
 /** Plans the calls of the traffic benchmark, and analyses what became of them. Times are in ms from the start. */
-import { createRandomGenerator, sum } from './statistics.js'
+import { createRandomGenerator, sum } from './statistics.ts'
 import { verify } from './verify.mjs'
 
 /** The settings of a table, each of which `--set` can replace. */

@@ -1,7 +1,7 @@
 /** Runs processes that take turns holding one lock, with one caller per process. Works on any store. */
 import type { Contender } from '../contenders/index.mjs'
-import type { Participants } from './contention.js'
-import { analyzeRound, verifyExclusion, verifyWaiting, type ContentionResult } from './timeline.js'
+import type { Participants } from './contention.ts'
+import { analyzeRound, verifyExclusion, verifyWaiting, type ContentionResult } from './timeline.ts'
 
 const START_DELAY_MS = 30
 const DRAIN_TIMEOUT_MS = 1_500

@@ -1,9 +1,9 @@
 /** Runs the command line, and sets the exit code. */
 import { CommanderError, InvalidArgumentError } from 'commander'
-import { checkSeparator } from './definitions/command-arguments.js'
-import { EXIT_CODES, Exit } from './exit.js'
-import { log } from './output/print.js'
-import { createProgram } from './program.js'
+import { checkSeparator } from './definitions/command-arguments.ts'
+import { EXIT_CODES, Exit } from './exit.ts'
+import { log } from './output/print.ts'
+import { createProgram } from './program.ts'
 
 /** How long to wait after the work is done for connections to close and for child processes to exit. */
 const EXIT_TIMEOUT_MS = 500

@@ -1,10 +1,10 @@
 // This module detects environment variables that were loaded incorrectly from an env file.
 // `docker --env-file` keeps quotes and trailing comments in values, and a shell keeps carriage returns.
 // `node --env-file` keeps a byte order mark in the name of the first variable.
-import { MOVE_ADVICE, VARIABLE_REFERENCE } from '../../src/stores/address/syntax.js'
-import { hasStrayInvisibleCharacter } from '../../src/util/invisible-characters.js'
-import { EXIT_CODES, Exit } from './exit.js'
-import { quoted } from './output/text.js'
+import { MOVE_ADVICE, VARIABLE_REFERENCE } from '../../src/stores/address/syntax.ts'
+import { hasStrayInvisibleCharacter } from '../../src/util/invisible-characters.ts'
+import { EXIT_CODES, Exit } from './exit.ts'
+import { quoted } from './output/text.ts'
 
 const STORE_VARIABLES = [
   'HOLDFAST_URL',

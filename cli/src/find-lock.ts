@@ -1,7 +1,7 @@
 import { WrongTypeError, type Holdfast, type JobStatus, type LockInUse } from 'holdfast'
-import { EXIT_CODES, Exit } from './exit.js'
-import { isInteractive, logIfInteractive } from './output/print.js'
-import { quoted, formatDuration } from './output/text.js'
+import { EXIT_CODES, Exit } from './exit.ts'
+import { isInteractive, logIfInteractive } from './output/print.ts'
+import { quoted, formatDuration } from './output/text.ts'
 
 const MAX_ATTEMPTS = 3
 const SET_NX_HINT = "It may be another program's SET NX lock"

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { exitBySignal } from './exit.js'
+import { exitBySignal } from './exit.ts'
 
 /** The signals that end a wait. */
 export const INTERRUPT_SIGNALS = [

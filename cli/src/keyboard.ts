@@ -1,4 +1,4 @@
-import { isInForeground } from './running/terminal.js'
+import { isInForeground } from './running/terminal.ts'
 
 /**
  * Maps Ctrl-C, Ctrl-Z and Ctrl-\ to their signals. A terminal in raw mode does not generate these signals, so

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-import './process-setup.js'
+import './process-setup.ts'
 
 // The bundle would load the packages of a static import before the set-up.
-void import('./command-line.js')
+void import('./command-line.ts')

@@ -1,5 +1,5 @@
 import { UnavailableError } from 'holdfast'
-import { log } from './output/print.js'
+import { log } from './output/print.ts'
 
 /**
  * Runs the repeated queries of a command such as `top` or `wait`. After the first query has succeeded, a

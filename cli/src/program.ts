@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs'
 import { Command } from 'commander'
-import { addGlobalOptions } from './definitions/global-options.js'
-import { addInspection } from './definitions/inspection.js'
-import { addElect, addRun } from './definitions/run.js'
-import { addLatch, addSemaphore } from './definitions/synchronizers.js'
-import { completionFor, SHELLS } from './completion.js'
-import { print } from './output/print.js'
+import { addGlobalOptions } from './definitions/global-options.ts'
+import { addInspection } from './definitions/inspection.ts'
+import { addElect, addRun } from './definitions/run.ts'
+import { addLatch, addSemaphore } from './definitions/synchronizers.ts'
+import { completionFor, SHELLS } from './completion.ts'
+import { print } from './output/print.ts'
 
 const HELP = `
 Examples:

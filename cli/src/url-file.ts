@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
-import { abbreviate } from '../../src/util/abbreviate.js'
-import { EXIT_CODES, Exit } from './exit.js'
-import { quoted, withoutPassword } from './output/text.js'
+import { abbreviate } from '../../src/util/abbreviate.ts'
+import { EXIT_CODES, Exit } from './exit.ts'
+import { quoted, withoutPassword } from './output/text.ts'
 
 const ENV_ASSIGNMENT_PATTERN = /^(export\s+)?\w+\s*=/
 

@@ -6,9 +6,9 @@
  * lock can prevent such late writes, so they are counted but not reported. Only fencing tokens can reject
  * them.
  */
-import { isExcused } from './excuses.js'
-import type { Finding } from './findings.js'
-import { believedHeldSpan, type Hold, type History } from '../history/history.js'
+import { isExcused } from './excuses.ts'
+import type { Finding } from './findings.ts'
+import { believedHeldSpan, type Hold, type History } from '../history/history.ts'
 
 /**
  * Reports violations that the canary reveals. The canary is a marker that a holder sets while it is in the

@@ -2,8 +2,8 @@
  * Determines how many replicas had acknowledged a lock acquisition by the time the caller received the lock.
  * The counts come from the server replies that were recorded on the worker's connections.
  */
-import type { Finding } from './findings.js'
-import type { WaitReply, ReplicaCount, Hold, History } from '../history/history.js'
+import type { Finding } from './findings.ts'
+import type { WaitReply, ReplicaCount, Hold, History } from '../history/history.ts'
 
 /**
  * The replication status of a grant. A number is the count of replicas that acknowledged the grant, and means

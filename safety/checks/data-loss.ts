@@ -2,9 +2,9 @@
  * Finds server data losses that can explain a violation in three workloads: latches, semaphores without
  * leases, and wake-up notifications.
  */
-import { intersects, type Span } from '../history/intervals.js'
-import { REPLICATION_LAG_MS, type Cause } from './causes.js'
-import type { History } from '../history/history.js'
+import { intersects, type Span } from '../history/intervals.ts'
+import { REPLICATION_LAG_MS, type Cause } from './causes.ts'
+import type { History } from '../history/history.ts'
 
 /**
  * An event in which a server lost data: a flush, an eviction, a restart or a failover. Writes that were made between

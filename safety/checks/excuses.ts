@@ -3,11 +3,11 @@
  * because an injected fault destroyed the lock's data. The span starts when the key can first be missing, and
  * ends when the holder must have noticed. `docs/reference/guarantees.md` states the same limits for users.
  */
-import { confirmationOf } from './confirmations.js'
-import { addRunningTime, intersects, type Span } from '../history/intervals.js'
-import { CAUSES, REPLICATION_LAG_MS, type Cause } from './causes.js'
-import { grantsDespiteEvictions, RESTART_PAUSE_MS, skipsRestartPause } from './lost-locks.js'
-import type { Grant, Hold, Restart, Rollback, History, Removal } from '../history/history.js'
+import { confirmationOf } from './confirmations.ts'
+import { addRunningTime, intersects, type Span } from '../history/intervals.ts'
+import { CAUSES, REPLICATION_LAG_MS, type Cause } from './causes.ts'
+import { grantsDespiteEvictions, RESTART_PAUSE_MS, skipsRestartPause } from './lost-locks.ts'
+import type { Grant, Hold, Restart, Rollback, History, Removal } from '../history/history.ts'
 
 /**
  * A time span in which a safety violation is tolerated. During the span, an injected fault may have deleted a

@@ -2,10 +2,10 @@
  * Checks expired leases: whether a fault explains the expiry, and whether the holder was notified before
  * another caller could be granted the lock.
  */
-import { removalsOf } from './excuses.js'
-import type { Finding } from './findings.js'
-import { isLongStall, lengthInside } from '../history/intervals.js'
-import type { Hold, History } from '../history/history.js'
+import { removalsOf } from './excuses.ts'
+import type { Finding } from './findings.ts'
+import { isLongStall, lengthInside } from '../history/intervals.ts'
+import type { Hold, History } from '../history/history.ts'
 
 /**
  * Records how late a holder was notified that its lease had expired. The delay is measured from the earliest

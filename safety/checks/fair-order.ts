@@ -1,8 +1,8 @@
 /** Checks the grant order of fair locks against the queues in the server snapshots. */
-import type { Finding } from './findings.js'
-import { LOST_NOTIFICATIONS_FAULT_NAME } from '../workloads/hand-overs.js'
-import { mergeSpans, intersects } from '../history/intervals.js'
-import type { Hold, Snapshot, History } from '../history/history.js'
+import type { Finding } from './findings.ts'
+import { LOST_NOTIFICATIONS_FAULT_NAME } from '../workloads/hand-overs.ts'
+import { mergeSpans, intersects } from '../history/intervals.ts'
+import type { Hold, Snapshot, History } from '../history/history.ts'
 
 /** The time after a failover in which clients reconnect and their queue entries may expire. */
 const RECOVERY_MS = 3_000

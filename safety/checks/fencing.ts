@@ -1,8 +1,8 @@
 /** Checks the tokens of fenced locks, and the guarded resource that rejects stale tokens. */
-import { groupByReadValue } from './canary.js'
-import { excusesOf, tokenLostAt } from './excuses.js'
-import type { Finding } from './findings.js'
-import type { Hold, History } from '../history/history.js'
+import { groupByReadValue } from './canary.ts'
+import { excusesOf, tokenLostAt } from './excuses.ts'
+import type { Finding } from './findings.ts'
+import type { Hold, History } from '../history/history.ts'
 
 /**
  * Checks that each fencing token is higher than the tokens of all earlier acquisitions. There are two

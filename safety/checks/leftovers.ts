@@ -2,18 +2,18 @@
  * Checks that nothing is left behind: owner IDs that no caller holds, re-entry counts that are too high,
  * workers that did not exit cleanly, and Redis keys that remain after the run.
  */
-import type { Finding } from './findings.js'
-import type { RemainingKey } from '../history/events.js'
-import { UNLEASED_PREFIX } from '../workloads/unleased-permits.js'
-import { HAND_OVER_PREFIX } from '../workloads/hand-overs.js'
-import { IDLE_PREFIX } from '../workloads/idle-leases.js'
-import { LATCH_PREFIX } from '../workloads/latches.js'
-import { SpanIndex, isLongStall, intersects, type Span } from '../history/intervals.js'
-import { wasRestored } from './restored-queue-entries.js'
-import { GLIDE_TIMEOUT_MS } from '../worker/protocol.js'
-import { REPLICATION_LAG_MS } from './causes.js'
-import type { Attempt, Hold, Snapshot, History } from '../history/history.js'
-import type { LockSpec } from '../workloads/lock-specs.js'
+import type { Finding } from './findings.ts'
+import type { RemainingKey } from '../history/events.ts'
+import { UNLEASED_PREFIX } from '../workloads/unleased-permits.ts'
+import { HAND_OVER_PREFIX } from '../workloads/hand-overs.ts'
+import { IDLE_PREFIX } from '../workloads/idle-leases.ts'
+import { LATCH_PREFIX } from '../workloads/latches.ts'
+import { SpanIndex, isLongStall, intersects, type Span } from '../history/intervals.ts'
+import { wasRestored } from './restored-queue-entries.ts'
+import { GLIDE_TIMEOUT_MS } from '../worker/protocol.ts'
+import { REPLICATION_LAG_MS } from './causes.ts'
+import type { Attempt, Hold, Snapshot, History } from '../history/history.ts'
+import type { LockSpec } from '../workloads/lock-specs.ts'
 
 /**
  * How long an owner ID may stay on the server after its call has ended. If a fault disrupted the worker, the

@@ -1,14 +1,14 @@
 /** Liveness checks: locks are granted again after faults, and calls settle in time. */
-import type { Finding } from './findings.js'
-import { intersection, lengthInside, lengthOutside, intersects, type Span } from '../history/intervals.js'
-import { spansBlockedByRestoredEntries } from './restored-queue-entries.js'
+import type { Finding } from './findings.ts'
+import { intersection, lengthInside, lengthOutside, intersects, type Span } from '../history/intervals.ts'
+import { spansBlockedByRestoredEntries } from './restored-queue-entries.ts'
 import {
   believedHeldSpan,
   type Attempt,
   type FaultSpan,
   type Hold,
   type History,
-} from '../history/history.js'
+} from '../history/history.ts'
 
 /** After a fault, a lock must be granted again within the longest TTL plus this slack. */
 const REGRANT_SLACK_MS = 1_000

@@ -4,11 +4,11 @@
  *
  * The checks do not wait for two holders. The run's leases are so short that holders mostly win that race anyway.
  */
-import { cachePerHistory } from '../history/cached.js'
-import type { Hold, History, Restart, ServerLoss } from '../history/history.js'
-import { addRunningTime } from '../history/intervals.js'
-import { pollableLocks } from '../workloads/lock-specs.js'
-import type { Finding } from './findings.js'
+import { cachePerHistory } from '../history/cached.ts'
+import type { Hold, History, Restart, ServerLoss } from '../history/history.ts'
+import { addRunningTime } from '../history/intervals.ts'
+import { pollableLocks } from '../workloads/lock-specs.ts'
+import type { Finding } from './findings.ts'
 
 /** How long grants wait after a restart, and how long holders may take to find out that their locks are gone. */
 export const RESTART_PAUSE_MS = 2_000

@@ -2,12 +2,12 @@
  * Mutual exclusion checks. Each worker believes that it holds a lock for a certain time span. These checks
  * compare that span with the spans of other workers and with the server's snapshots.
  */
-import { excusesGrant, excusesOf, isExcused, removalsOf, type Excuse } from './excuses.js'
-import type { Finding } from './findings.js'
-import { intersection, type Span } from '../history/intervals.js'
-import type { Overlap } from './overlaps.js'
-import { believedHeldSpan, type Attempt, type Hold, type Snapshot, type History } from '../history/history.js'
-import { isShared } from '../workloads/lock-specs.js'
+import { excusesGrant, excusesOf, isExcused, removalsOf, type Excuse } from './excuses.ts'
+import type { Finding } from './findings.ts'
+import { intersection, type Span } from '../history/intervals.ts'
+import type { Overlap } from './overlaps.ts'
+import { believedHeldSpan, type Attempt, type Hold, type Snapshot, type History } from '../history/history.ts'
+import { isShared } from '../workloads/lock-specs.ts'
 
 /** Returns the spans in which two callers held one lock, or more permits were held than exist. */
 export function leaseOverlaps(history: History): Overlap[] {

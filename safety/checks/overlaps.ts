@@ -2,13 +2,13 @@
  * Collects the overlaps of a run with their causes. An overlap is a violation of mutual exclusion on a lock,
  * or the equivalent on a semaphore or latch. The report takes all its overlap figures from this list.
  */
-import { unleasedPermitExcesses } from '../workloads/unleased-permits.js'
-import { cachePerHistory } from '../history/cached.js'
-import { sharedLatchesOpenedEarly, sharedSemaphoreExcesses } from '../workloads/shared-objects.js'
-import type { Span } from '../history/intervals.js'
-import { latchesOpenedEarly } from '../workloads/latches.js'
-import { leaseOverlaps } from './mutual-exclusion.js'
-import type { Cause } from './causes.js'
+import { unleasedPermitExcesses } from '../workloads/unleased-permits.ts'
+import { cachePerHistory } from '../history/cached.ts'
+import { sharedLatchesOpenedEarly, sharedSemaphoreExcesses } from '../workloads/shared-objects.ts'
+import type { Span } from '../history/intervals.ts'
+import { latchesOpenedEarly } from '../workloads/latches.ts'
+import { leaseOverlaps } from './mutual-exclusion.ts'
+import type { Cause } from './causes.ts'
 
 /** A span with two holders, with too many permits in use, or with a latch that opened too early. */
 export interface Overlap extends Span {

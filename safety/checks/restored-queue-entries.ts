@@ -3,9 +3,9 @@
  * rollback). Their waiters are gone, but each entry stays until it times out, and delays the waiters behind
  * it.
  */
-import type { Span } from '../history/intervals.js'
-import { REPLICATION_LAG_MS } from './causes.js'
-import type { Snapshot, Rollback, History } from '../history/history.js'
+import type { Span } from '../history/intervals.ts'
+import { REPLICATION_LAG_MS } from './causes.ts'
+import type { Snapshot, Rollback, History } from '../history/history.ts'
 
 interface RestoredQueue {
   readonly rollback: Rollback

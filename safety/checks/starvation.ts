@@ -2,17 +2,17 @@
  * Checks that no waiter starves. Later callers may overtake the oldest waiter for about a second, and must
  * then queue behind it. Every waiter eventually becomes the oldest, so this rule protects all waiters.
  */
-import type { Finding } from './findings.js'
-import { addRunningTime, isLongStall, mergeSpans, intersects, type Span } from '../history/intervals.js'
+import type { Finding } from './findings.ts'
+import { addRunningTime, isLongStall, mergeSpans, intersects, type Span } from '../history/intervals.ts'
 import {
   believedHeldSpan,
   type Attempt,
   type FaultSpan,
   type Hold,
   type History,
-} from '../history/history.js'
-import { LONGEST_TTL_MS } from '../worker/plan.js'
-import { isShared, starvationBoundedLocks } from '../workloads/lock-specs.js'
+} from '../history/history.ts'
+import { LONGEST_TTL_MS } from '../worker/plan.ts'
+import { isShared, starvationBoundedLocks } from '../workloads/lock-specs.ts'
 
 /**
  * The name of the fault that slows one worker's network while the other workers compete at full speed. Unlike

@@ -1,7 +1,7 @@
 /** Checks that the lease of a killed process does not keep a waiter waiting, on a store that frees such leases. */
-import type { Finding } from './findings.js'
-import { believedHeldSpan, type Attempt, type History, type Hold } from '../history/history.js'
-import { intersects, isLongStall, lengthOutside, type Span } from '../history/intervals.js'
+import type { Finding } from './findings.ts'
+import { believedHeldSpan, type Attempt, type History, type Hold } from '../history/history.ts'
+import { intersects, isLongStall, lengthOutside, type Span } from '../history/intervals.ts'
 
 /** The bound that docs/stores/sqlite.md gives. */
 const MAX_TAKEOVER_MS = 250

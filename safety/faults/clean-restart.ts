@@ -1,6 +1,6 @@
 /** Clean restarts of Redis servers, as in an upgrade. */
-import { eventually } from '../../test/support/eventually.js'
-import type { RedisServer } from '../../test/support/server.js'
+import { eventually } from '../../test/support/eventually.ts'
+import type { RedisServer } from '../../test/support/server.ts'
 
 /** Shuts a server down cleanly and starts it again with all its data. */
 export async function restartWithData(server: RedisServer): Promise<void> {

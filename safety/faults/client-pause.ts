@@ -1,9 +1,9 @@
 /** The `CLIENT PAUSE` fault for Redis topologies. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { redisAdmins } from '../topologies/admin/redis.js'
-import { topologyFault, faultDurationMs, type Fault, type FaultContext } from './fault.js'
-import type { TopologyName } from '../topologies/topology.js'
-import type { AnyTopology } from '../topologies/plans.js'
+import { redisAdmins } from '../topologies/admin/redis.ts'
+import { topologyFault, faultDurationMs, type Fault, type FaultContext } from './fault.ts'
+import type { TopologyName } from '../topologies/topology.ts'
+import type { AnyTopology } from '../topologies/plans.ts'
 
 /**
  * Returns a fault that pauses all client commands, or only writes. The fault ends when the pause is over and

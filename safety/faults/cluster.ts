@@ -1,23 +1,23 @@
 /** Faults for Redis Cluster nodes and slots. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { slotOf } from '../../src/stores/redis/clients/slot.js'
-import { eventually } from '../../test/support/eventually.js'
-import type { Migration } from '../../test/support/migration.js'
-import { WRITE_OFF_MS } from '../checks/causes.js'
-import { READING_TTL_MS } from '../checks/lost-locks.js'
-import { parseClusterContact } from '../runner/witness-replies.js'
-import { finishFullSync, holdBackSnapshots, restartWithoutSnapshot } from './full-sync.js'
-import { ISOLATED_PRIMARY_FAULT_NAME, isolateAndReplace } from './isolated-primary.js'
-import { now } from '../history/journal.js'
-import { pauseClients } from './client-pause.js'
-import { restartWithData } from './clean-restart.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.ts'
+import { eventually } from '../../test/support/eventually.ts'
+import type { Migration } from '../../test/support/migration.ts'
+import { WRITE_OFF_MS } from '../checks/causes.ts'
+import { READING_TTL_MS } from '../checks/lost-locks.ts'
+import { parseClusterContact } from '../runner/witness-replies.ts'
+import { finishFullSync, holdBackSnapshots, restartWithoutSnapshot } from './full-sync.ts'
+import { ISOLATED_PRIMARY_FAULT_NAME, isolateAndReplace } from './isolated-primary.ts'
+import { now } from '../history/journal.ts'
+import { pauseClients } from './client-pause.ts'
+import { restartWithData } from './clean-restart.ts'
 import {
   topologyFault,
   recordPrimaryFailure,
   topologyFaultWithRecovery,
   killIsolatedPrimary,
   type FaultContext,
-} from './fault.js'
+} from './fault.ts'
 
 /** The number of locks whose hash slots `halfMigrateSlots` migrates at the same time. */
 const HALF_MIGRATED_LOCK_COUNT = 4

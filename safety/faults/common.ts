@@ -3,13 +3,13 @@
  * servers through admin commands.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Request } from '../../test/support/proxy.js'
-import { UNLEASED_PREFIX } from '../workloads/unleased-permits.js'
-import { redisAdmins } from '../topologies/admin/redis.js'
-import { LATCH_PREFIX } from '../workloads/latches.js'
-import { REMOVAL_FAULT_NAMES } from '../checks/causes.js'
-import { longFaultDurationMs, faultDurationMs, type Fault, type FaultContext } from './fault.js'
-import { HIGH_LATENCY_FAULT_NAME } from '../checks/starvation.js'
+import type { Request } from '../../test/support/proxy.ts'
+import { UNLEASED_PREFIX } from '../workloads/unleased-permits.ts'
+import { redisAdmins } from '../topologies/admin/redis.ts'
+import { LATCH_PREFIX } from '../workloads/latches.ts'
+import { REMOVAL_FAULT_NAMES } from '../checks/causes.ts'
+import { longFaultDurationMs, faultDurationMs, type Fault, type FaultContext } from './fault.ts'
+import { HIGH_LATENCY_FAULT_NAME } from '../checks/starvation.ts'
 
 const stopWorker: Fault = {
   name: 'worker stopped (STOP, CONT)',

@@ -1,17 +1,17 @@
 /** Faults that remove data from running Redis servers. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { redisAdmins } from '../topologies/admin/redis.js'
+import { redisAdmins } from '../topologies/admin/redis.ts'
 import {
   evictRandomKeys,
   flushAll,
   removalContextForRedLockServer,
   stopEvictions,
   type RemovalContext,
-} from './key-removal.js'
-import { REMOVAL_FAULT_NAMES } from '../checks/causes.js'
-import { READING_TTL_MS } from '../checks/lost-locks.js'
-import { now } from '../history/journal.js'
-import type { Fault, FaultContext } from './fault.js'
+} from './key-removal.ts'
+import { REMOVAL_FAULT_NAMES } from '../checks/causes.ts'
+import { READING_TTL_MS } from '../checks/lost-locks.ts'
+import { now } from '../history/journal.ts'
+import type { Fault, FaultContext } from './fault.ts'
 
 const flush: Fault = {
   name: REMOVAL_FAULT_NAMES.flush,

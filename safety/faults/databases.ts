@@ -1,11 +1,11 @@
 /** Faults that disrupt SQL servers, or drop the replies that they send to workers. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { DatabaseServer } from '../../test/support/databases/server.js'
-import type { Reply } from '../../test/support/proxy.js'
-import { LOST_NOTIFICATIONS_FAULT_NAME } from '../workloads/hand-overs.js'
-import { now } from '../history/journal.js'
-import { longFaultDurationMs, faultDurationMs, type Fault, type FaultContext } from './fault.js'
-import type { ConnectionType } from '../topologies/topology.js'
+import { DatabaseServer } from '../../test/support/databases/server.ts'
+import type { Reply } from '../../test/support/proxy.ts'
+import { LOST_NOTIFICATIONS_FAULT_NAME } from '../workloads/hand-overs.ts'
+import { now } from '../history/journal.ts'
+import { longFaultDurationMs, faultDurationMs, type Fault, type FaultContext } from './fault.ts'
+import type { ConnectionType } from '../topologies/topology.ts'
 
 /**
  * The maximum age of an asynchronous PostgreSQL commit that has not reached the disk: three `wal_writer_delay`

@@ -1,14 +1,14 @@
 /** The `Fault` interface, the context that faults act on, and helpers for defining faults. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { RedisServer } from '../../test/support/server.js'
-import type { Slots } from '../history/events.js'
-import { now } from '../history/journal.js'
-import type { Replication } from '../worker/protocol.js'
-import type { Random } from '../random.js'
-import type { WorkerSlot } from '../runner/worker-slot.js'
-import { requiresAllReplicas, type TopologyName, type RecordEvent } from '../topologies/topology.js'
-import type { AnyTopology } from '../topologies/plans.js'
-import type { LockSpec } from '../workloads/lock-specs.js'
+import type { RedisServer } from '../../test/support/server.ts'
+import type { Slots } from '../history/events.ts'
+import { now } from '../history/journal.ts'
+import type { Replication } from '../worker/protocol.ts'
+import type { Random } from '../random.ts'
+import type { WorkerSlot } from '../runner/worker-slot.ts'
+import { requiresAllReplicas, type TopologyName, type RecordEvent } from '../topologies/topology.ts'
+import type { AnyTopology } from '../topologies/plans.ts'
+import type { LockSpec } from '../workloads/lock-specs.ts'
 
 export interface FaultContext {
   readonly topology: AnyTopology

@@ -2,11 +2,11 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { eventually } from '../../test/support/eventually.js'
-import type { RedisServer } from '../../test/support/server.js'
-import { now } from '../history/journal.js'
-import type { FaultContext } from './fault.js'
-import { SyncProgress } from './sync-progress.js'
+import { eventually } from '../../test/support/eventually.ts'
+import type { RedisServer } from '../../test/support/server.ts'
+import { now } from '../history/journal.ts'
+import type { FaultContext } from './fault.ts'
+import { SyncProgress } from './sync-progress.ts'
 
 /**
  * How long the snapshot is held back after the fault has ended. It is longer than any lease. If the library wrongly

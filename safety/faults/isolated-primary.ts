@@ -1,9 +1,9 @@
 /** A partition that leaves a primary with some of its holders, but without its replicas. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { RedisServer } from '../../test/support/server.js'
-import type { Slots } from '../history/events.js'
-import { now } from '../history/journal.js'
-import type { FaultContext } from './fault.js'
+import type { RedisServer } from '../../test/support/server.ts'
+import type { Slots } from '../history/events.ts'
+import { now } from '../history/journal.ts'
+import type { FaultContext } from './fault.ts'
 
 export const ISOLATED_PRIMARY_FAULT_NAME = 'primary isolated with some workers, then replaced'
 

@@ -6,15 +6,15 @@
  * plays that role and restores them immediately, except for the counters of clock tokens.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { RespConnection } from '../../test/support/resp-connection.js'
-import { encode, type Value } from '../../test/support/resp.js'
-import type { RedisServer } from '../../test/support/server.js'
-import { SNAPSHOT_SCRIPT, toStrings, parseSnapshot, snapshotArgs } from '../topologies/admin/redis.js'
-import type { RemovalCause } from '../checks/causes.js'
-import type { Slots, Votes } from '../history/events.js'
-import { now } from '../history/journal.js'
-import type { FaultContext } from './fault.js'
-import type { LockSpec } from '../workloads/lock-specs.js'
+import { RespConnection } from '../../test/support/resp-connection.ts'
+import { encode, type Value } from '../../test/support/resp.ts'
+import type { RedisServer } from '../../test/support/server.ts'
+import { SNAPSHOT_SCRIPT, toStrings, parseSnapshot, snapshotArgs } from '../topologies/admin/redis.ts'
+import type { RemovalCause } from '../checks/causes.ts'
+import type { Slots, Votes } from '../history/events.ts'
+import { now } from '../history/journal.ts'
+import type { FaultContext } from './fault.ts'
+import type { LockSpec } from '../workloads/lock-specs.ts'
 
 /**
  * What a fault needs to flush or evict one server's keys and record the loss. `specs` lists the locks that

@@ -1,17 +1,17 @@
 /** Faults for the independent servers of a red lock. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { RedisServer } from '../../test/support/server.js'
-import { removalContextForRedLockServer, restartWithoutData } from './key-removal.js'
-import { pauseClients } from './client-pause.js'
-import type { WorkerNetwork } from '../runner/worker-network.js'
-import { restartWithData } from './clean-restart.js'
+import type { RedisServer } from '../../test/support/server.ts'
+import { removalContextForRedLockServer, restartWithoutData } from './key-removal.ts'
+import { pauseClients } from './client-pause.ts'
+import type { WorkerNetwork } from '../runner/worker-network.ts'
+import { restartWithData } from './clean-restart.ts'
 import {
   topologyFault,
   longFaultDurationMs,
   faultDurationMs,
   type Fault,
   type FaultContext,
-} from './fault.js'
+} from './fault.ts'
 
 /**
  * These two faults suspend some of the five servers. With two suspended, a majority still works. With three

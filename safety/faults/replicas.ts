@@ -1,12 +1,12 @@
 /** Faults for a Redis primary with replicas and no Sentinels. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { eventually } from '../../test/support/eventually.js'
-import { startProxy } from '../../test/support/proxy.js'
-import { waitForReplicas, type Replicas } from '../../test/support/replicas.js'
-import type { RedisServer } from '../../test/support/server.js'
-import { finishFullSync, forceFullSync } from './full-sync.js'
-import { now } from '../history/journal.js'
-import { restartWithData } from './clean-restart.js'
+import { eventually } from '../../test/support/eventually.ts'
+import { startProxy } from '../../test/support/proxy.ts'
+import { waitForReplicas, type Replicas } from '../../test/support/replicas.ts'
+import type { RedisServer } from '../../test/support/server.ts'
+import { finishFullSync, forceFullSync } from './full-sync.ts'
+import { now } from '../history/journal.ts'
+import { restartWithData } from './clean-restart.ts'
 import {
   topologyFault,
   recordPrimaryFailure,
@@ -15,8 +15,8 @@ import {
   faultDurationMs,
   killIsolatedPrimary,
   type FaultContext,
-} from './fault.js'
-import type { ReplicasTopology } from '../topologies/replicas.js'
+} from './fault.ts'
+import type { ReplicasTopology } from '../topologies/replicas.ts'
 
 const stopPrimary = topologyFault(
   'replicas',

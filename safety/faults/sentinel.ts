@@ -1,13 +1,13 @@
 /** Faults for a Redis primary and replicas that Sentinels monitor. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { eventually } from '../../test/support/eventually.js'
-import { PRIMARY_NAME } from '../../test/support/sentinel.js'
-import type { RedisServer } from '../../test/support/server.js'
-import { finishFullSync, holdBackSnapshots, restartWithoutSnapshot } from './full-sync.js'
-import { ISOLATED_PRIMARY_FAULT_NAME, isolateAndReplace } from './isolated-primary.js'
-import { now } from '../history/journal.js'
-import { pauseClients } from './client-pause.js'
-import { restartWithData } from './clean-restart.js'
+import { eventually } from '../../test/support/eventually.ts'
+import { PRIMARY_NAME } from '../../test/support/sentinel.ts'
+import type { RedisServer } from '../../test/support/server.ts'
+import { finishFullSync, holdBackSnapshots, restartWithoutSnapshot } from './full-sync.ts'
+import { ISOLATED_PRIMARY_FAULT_NAME, isolateAndReplace } from './isolated-primary.ts'
+import { now } from '../history/journal.ts'
+import { pauseClients } from './client-pause.ts'
+import { restartWithData } from './clean-restart.ts'
 import {
   topologyFault,
   recordPrimaryFailure,
@@ -15,11 +15,11 @@ import {
   faultDurationMs,
   killIsolatedPrimary,
   type FaultContext,
-} from './fault.js'
-import { READING_TTL_MS } from '../checks/lost-locks.js'
-import { parseSentinelFields, parseSentinelReplicas } from '../runner/witness-replies.js'
-import { MIN_REPLICAS, SENTINEL_QUORUM, type SentinelTopology } from '../topologies/sentinel.js'
-import { REPLICA_COUNT } from '../topologies/topology.js'
+} from './fault.ts'
+import { READING_TTL_MS } from '../checks/lost-locks.ts'
+import { parseSentinelFields, parseSentinelReplicas } from '../runner/witness-replies.ts'
+import { MIN_REPLICAS, SENTINEL_QUORUM, type SentinelTopology } from '../topologies/sentinel.ts'
+import { REPLICA_COUNT } from '../topologies/topology.ts'
 
 const STABILISE_TIMEOUT_MS = 60_000
 

@@ -1,8 +1,8 @@
 /** Faults for a single Redis server. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { restartWithoutData } from './key-removal.js'
-import { pauseClients } from './client-pause.js'
-import { topologyFault, faultDurationMs } from './fault.js'
+import { restartWithoutData } from './key-removal.ts'
+import { pauseClients } from './client-pause.ts'
+import { topologyFault, faultDurationMs } from './fault.ts'
 
 const stopServer = topologyFault('single', 'server stopped (STOP, CONT)', async ({ server }, context) => {
   server.pause()

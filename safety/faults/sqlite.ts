@@ -1,9 +1,9 @@
 /** Faults that depend on the write lock of a SQLite file. A worker that is stopped with it blocks all other writers. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { now } from '../history/journal.js'
-import type { WorkerSlot } from '../runner/worker-slot.js'
-import type { SqliteTopology } from '../topologies/sqlite.js'
-import { longFaultDurationMs, topologyFault, type Fault, type FaultContext } from './fault.js'
+import { now } from '../history/journal.ts'
+import type { WorkerSlot } from '../runner/worker-slot.ts'
+import type { SqliteTopology } from '../topologies/sqlite.ts'
+import { longFaultDurationMs, topologyFault, type Fault, type FaultContext } from './fault.ts'
 
 /** No running worker keeps the write lock for this long. */
 const LONGEST_WRITE_MS = 150

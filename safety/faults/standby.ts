@@ -3,17 +3,17 @@
  * repeated token. A failover may lose only releases, because releases do not wait for the standby.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Interruption } from '../../test/support/databases/replicated.js'
-import { now } from '../history/journal.js'
-import { REPLICATION_LAG_MS } from '../checks/causes.js'
+import type { Interruption } from '../../test/support/databases/replicated.ts'
+import { now } from '../history/journal.ts'
+import { REPLICATION_LAG_MS } from '../checks/causes.ts'
 import {
   topologyFault,
   longFaultDurationMs,
   faultDurationMs,
   type Fault,
   type FaultContext,
-} from './fault.js'
-import type { StandbyTopology } from '../topologies/standby.js'
+} from './fault.ts'
+import type { StandbyTopology } from '../topologies/standby.ts'
 
 /**
  * The maximum age of an asynchronous commit that the standby has not received. PostgreSQL sends a commit

@@ -1,6 +1,6 @@
 /** Follows a full sync in a primary's `INFO replication`, to tell when the library may wait for the replicas. */
-import { READING_TTL_MS } from '../checks/lost-locks.js'
-import type { Replication } from '../worker/protocol.js'
+import { READING_TTL_MS } from '../checks/lost-locks.ts'
+import type { Replication } from '../worker/protocol.ts'
 
 /** A process waits for 4 s for a replica that is online but has confirmed nothing, from its first reading of that. */
 const MAX_LOADING_WAIT_MS = 4_000 + READING_TTL_MS

@@ -1,14 +1,14 @@
 /** Faults that disrupt the servers of a ZooKeeper ensemble, or drop the replies that they send to workers. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { DatabaseServer } from '../../test/support/databases/server.js'
-import type { Ensemble } from '../../test/support/zookeeper/ensemble.js'
+import type { DatabaseServer } from '../../test/support/databases/server.ts'
+import type { Ensemble } from '../../test/support/zookeeper/ensemble.ts'
 import {
   topologyFault,
   longFaultDurationMs,
   faultDurationMs,
   type Fault,
   type FaultContext,
-} from './fault.js'
+} from './fault.ts'
 
 const killLeader = topologyFault(
   'zookeeper',

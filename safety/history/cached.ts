@@ -1,4 +1,4 @@
-import type { History } from './history.js'
+import type { History } from './history.ts'
 
 /** Wraps `compute` so that it runs only once for each history. */
 export function cachePerHistory<T>(compute: (history: History) => T): (history: History) => T {

@@ -5,9 +5,9 @@
  * All times are milliseconds on the machine's monotonic clock, which every process shares.
  */
 
-import type { Acks } from '../runner/deployments.js'
-import type { RemovalCause, RollbackCause } from '../checks/causes.js'
-import type { LockSpec } from '../workloads/lock-specs.js'
+import type { Acks } from '../runner/deployments.ts'
+import type { RemovalCause, RollbackCause } from '../checks/causes.ts'
+import type { LockSpec } from '../workloads/lock-specs.ts'
 
 /** An event that a worker records about one `acquire`, `tryAcquire` or `using` call and its lease. */
 export type CallEvent =

@@ -1,6 +1,6 @@
 /** Indexes the events of a run into calls, holds, faults and server snapshots for the checks. */
-import { slotOf } from '../../src/stores/redis/clients/slot.js'
-import { CAUSES, REMOVAL_FAULT_NAMES, type RemovalCause, type RollbackCause } from '../checks/causes.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.ts'
+import { CAUSES, REMOVAL_FAULT_NAMES, type RemovalCause, type RollbackCause } from '../checks/causes.ts'
 import type {
   Entry,
   SharedObjectEvent,
@@ -12,9 +12,9 @@ import type {
   Slots,
   RunConfig,
   Votes,
-} from './events.js'
-import { intersects, isLongStall, type Span } from './intervals.js'
-import type { LockSpec } from '../workloads/lock-specs.js'
+} from './events.ts'
+import { intersects, isLongStall, type Span } from './intervals.ts'
+import type { LockSpec } from '../workloads/lock-specs.ts'
 
 /** One acquire call and its outcome. */
 export interface Attempt {

@@ -1,7 +1,7 @@
 /** Stores histories on disk, with one file per process and one JSON line per event. */
 import { openSync, readdirSync, readFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Entry, JournalLine } from './events.js'
+import type { Entry, JournalLine } from './events.ts'
 
 const EXTENSION = '.jsonl'
 

@@ -1,7 +1,7 @@
 /** Groups a run's mutual-exclusion violations (overlaps) by the kind of data loss that caused them. */
-import { overlapsOf, totalMs } from '../checks/overlaps.js'
-import type { Cause } from '../checks/causes.js'
-import type { History } from '../history/history.js'
+import { overlapsOf, totalMs } from '../checks/overlaps.ts'
+import type { Cause } from '../checks/causes.ts'
+import type { History } from '../history/history.ts'
 
 /**
  * The number and total duration of the mutual-exclusion violations (overlaps) that one kind of data loss

@@ -1,15 +1,15 @@
 /** Prints a run's results to the console. */
-import { excerpt, inapplicableChecks } from '../checks/checker.js'
-import { summariseCauses } from './cause-summary.js'
-import { CAUSES } from '../checks/causes.js'
-import { CHECKS, type Check, type Finding } from '../checks/findings.js'
-import type { Entry } from '../history/events.js'
-import { totals } from './totals.js'
-import { overlapsOf } from '../checks/overlaps.js'
-import { measureRegrants } from '../checks/liveness.js'
-import { countWriterWaits } from '../checks/starvation.js'
-import { formatMs, formatOverlapCounts } from './report-page.js'
-import type { History } from '../history/history.js'
+import { excerpt, inapplicableChecks } from '../checks/checker.ts'
+import { summariseCauses } from './cause-summary.ts'
+import { CAUSES } from '../checks/causes.ts'
+import { CHECKS, type Check, type Finding } from '../checks/findings.ts'
+import type { Entry } from '../history/events.ts'
+import { totals } from './totals.ts'
+import { overlapsOf } from '../checks/overlaps.ts'
+import { measureRegrants } from '../checks/liveness.ts'
+import { countWriterWaits } from '../checks/starvation.ts'
+import { formatMs, formatOverlapCounts } from './report-page.ts'
+import type { History } from '../history/history.ts'
 
 const MAX_SHOWN_FINDINGS = 3
 

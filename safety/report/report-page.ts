@@ -1,10 +1,10 @@
 /** Renders the Markdown report of a run, which is kept in `safety/report.md`. */
-import { titleOf, type Deployment } from '../runner/deployments.js'
-import { CHECKS, type Check, type Finding } from '../checks/findings.js'
-import { totalMs, type Overlap } from '../checks/overlaps.js'
-import { CAUSES } from '../checks/causes.js'
-import type { TopologyName } from '../topologies/topology.js'
-import type { HistorySummary } from './history-summary.js'
+import { titleOf, type Deployment } from '../runner/deployments.ts'
+import { CHECKS, type Check, type Finding } from '../checks/findings.ts'
+import { totalMs, type Overlap } from '../checks/overlaps.ts'
+import { CAUSES } from '../checks/causes.ts'
+import type { TopologyName } from '../topologies/topology.ts'
+import type { HistorySummary } from './history-summary.ts'
 
 /** The inputs of the report other than the deployments' results. */
 export interface ReportInputs {

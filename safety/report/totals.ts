@@ -1,5 +1,5 @@
-import { countWrites } from '../checks/canary.js'
-import type { Hold, History } from '../history/history.js'
+import { countWrites } from '../checks/canary.ts'
+import type { Hold, History } from '../history/history.ts'
 
 /** The totals of a whole run. */
 export interface Totals {

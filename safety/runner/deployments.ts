@@ -1,6 +1,6 @@
 /** A deployment is a topology plus, if it has Redis replicas, the `acks` setting that its workers use. */
-import type { Replication } from '../worker/protocol.js'
-import { REPLICA_COUNT, type TopologyName } from '../topologies/topology.js'
+import type { Replication } from '../worker/protocol.ts'
+import { REPLICA_COUNT, type TopologyName } from '../topologies/topology.ts'
 
 /** How many replicas must acknowledge a grant or renewal. With `default`, workers set no `replication` option. */
 export type Acks = 'all' | 'default' | number

@@ -4,10 +4,10 @@
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import type { Deployment } from './deployments.js'
-import type { RunOptions } from './arguments.js'
-import { MUTANTS } from '../mutants.js'
-import { runMutant, runDeployment, type Outcome } from './trials.js'
+import type { Deployment } from './deployments.ts'
+import type { RunOptions } from './arguments.ts'
+import { MUTANTS } from '../mutants.ts'
+import { runMutant, runDeployment, type Outcome } from './trials.ts'
 
 export type Job = { readonly options: RunOptions } & (
   | { readonly deployment: Deployment }

@@ -3,17 +3,17 @@
  * with the grants that the command covers. It also records the replica counts that primaries report, and what
  * witnesses say about replicas.
  */
-import type { Reply } from '../../test/support/proxy.js'
-import { WRITE_OFF_MS } from '../checks/causes.js'
-import type { CoordinatorEvent, Slots } from '../history/events.js'
-import { now } from '../history/journal.js'
+import type { Reply } from '../../test/support/proxy.ts'
+import { WRITE_OFF_MS } from '../checks/causes.ts'
+import type { CoordinatorEvent, Slots } from '../history/events.ts'
+import { now } from '../history/journal.ts'
 import {
   parseClusterContact,
   parseSentinelFields,
   parseSentinelReplicas,
   writesOffReplica,
   type SentinelFields,
-} from './witness-replies.js'
+} from './witness-replies.ts'
 
 /**
  * Identifies one proxy. Each worker has a proxy for every server: `seat` is the worker's number, and `way` is

@@ -2,10 +2,10 @@
  * Reads what Sentinels and a cluster say about replicas. This repeats the least that the library's rule demands, and
  * shares no code with it, so that a broken rule cannot excuse itself.
  */
-import type { Value } from '../../test/support/resp.js'
-import { WRITE_OFF_MS } from '../checks/causes.js'
-import type { Slots } from '../history/events.js'
-import { now } from '../history/journal.js'
+import type { Value } from '../../test/support/resp.ts'
+import { WRITE_OFF_MS } from '../checks/causes.ts'
+import type { Slots } from '../history/events.ts'
+import { now } from '../history/journal.ts'
 
 /** One server in a Sentinel's reply. */
 export type SentinelFields = Readonly<Record<string, string | undefined>>

@@ -1,5 +1,5 @@
 /** A worker's network: one proxy for each server. Each method injects its fault on all of the proxies. */
-import { startProxy, type Proxy, type Reply, type ReplyMatch } from '../../test/support/proxy.js'
+import { startProxy, type Proxy, type Reply, type ReplyMatch } from '../../test/support/proxy.ts'
 
 export class WorkerNetwork implements Disposable {
   readonly #proxies: readonly Proxy[]

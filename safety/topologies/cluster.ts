@@ -2,13 +2,13 @@
  * A Redis Cluster of three primaries with one replica each. A node rejects commands for slots that it does
  * not own, so the coordinator never reads a lock's state from the wrong node.
  */
-import { slotOf } from '../../src/stores/redis/clients/slot.js'
-import { startCluster, type SlotRange, type TestCluster } from '../../test/support/cluster.js'
-import type { RedisServer } from '../../test/support/server.js'
-import { RedisAdmin } from './admin/redis.js'
-import type { Slots } from '../history/events.js'
-import type { Endpoint, Replication } from '../worker/protocol.js'
-import { proxyAddressMap, type Topology, type Routing } from './topology.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.ts'
+import { startCluster, type SlotRange, type TestCluster } from '../../test/support/cluster.ts'
+import type { RedisServer } from '../../test/support/server.ts'
+import { RedisAdmin } from './admin/redis.ts'
+import type { Slots } from '../history/events.ts'
+import type { Endpoint, Replication } from '../worker/protocol.ts'
+import { proxyAddressMap, type Topology, type Routing } from './topology.ts'
 
 const SNAPSHOT_TIMEOUT_MS = 500
 

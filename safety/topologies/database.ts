@@ -5,14 +5,14 @@
 import { createPool } from 'mysql2'
 import pg from 'pg'
 import { ensureDatabase } from '../../tools/servers/databases.mjs'
-import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
-import { startMariadb, startMysql } from '../../test/support/databases/mysql.js'
-import { startPostgres } from '../../test/support/databases/postgres.js'
-import type { DatabaseServer } from '../../test/support/databases/server.js'
-import { startRedis, type RedisServer } from '../../test/support/server.js'
-import { SqlAdmin } from './admin/sql.js'
-import type { Endpoint } from '../worker/protocol.js'
-import type { DatabaseName, Topology, Routing } from './topology.js'
+import { sqlDriverOf } from '../../src/stores/sql/clients/detect.ts'
+import { startMariadb, startMysql } from '../../test/support/databases/mysql.ts'
+import { startPostgres } from '../../test/support/databases/postgres.ts'
+import type { DatabaseServer } from '../../test/support/databases/server.ts'
+import { startRedis, type RedisServer } from '../../test/support/server.ts'
+import { SqlAdmin } from './admin/sql.ts'
+import type { Endpoint } from '../worker/protocol.ts'
+import type { DatabaseName, Topology, Routing } from './topology.ts'
 
 const EXTRA_RED_LOCK_SERVERS = 2
 const SERVER_STARTERS = { postgres: startPostgres, mariadb: startMariadb, mysql: startMysql }

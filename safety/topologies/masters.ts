@@ -1,8 +1,8 @@
 /** Five independent Redis servers for red locks. Each worker reaches them through its own proxies. */
-import { startRedis, type RedisServer } from '../../test/support/server.js'
-import { RedisAdmin } from './admin/redis.js'
-import type { Endpoint } from '../worker/protocol.js'
-import type { Topology, Routing } from './topology.js'
+import { startRedis, type RedisServer } from '../../test/support/server.ts'
+import { RedisAdmin } from './admin/redis.ts'
+import type { Endpoint } from '../worker/protocol.ts'
+import type { Topology, Routing } from './topology.ts'
 
 const SERVER_COUNT = 5
 

@@ -2,11 +2,11 @@
  * A Redis primary and two replicas without Sentinels. For a failover, the coordinator promotes a replica and
  * redirects the workers to it.
  */
-import { startReplicas, type Replicas } from '../../test/support/replicas.js'
-import type { RedisServer } from '../../test/support/server.js'
-import { RedisAdmin } from './admin/redis.js'
-import type { Endpoint, Replication } from '../worker/protocol.js'
-import type { Topology, Routing } from './topology.js'
+import { startReplicas, type Replicas } from '../../test/support/replicas.ts'
+import type { RedisServer } from '../../test/support/server.ts'
+import { RedisAdmin } from './admin/redis.ts'
+import type { Endpoint, Replication } from '../worker/protocol.ts'
+import type { Topology, Routing } from './topology.ts'
 
 export class ReplicasTopology implements Topology {
   readonly name = 'replicas'

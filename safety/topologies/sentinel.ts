@@ -1,19 +1,19 @@
 /** Three Sentinels, a primary and two replicas. The topology polls the servers' roles to detect failovers. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../test/support/sentinel.js'
-import type { RedisServer } from '../../test/support/server.js'
-import { RedisAdmin } from './admin/redis.js'
-import { now } from '../history/journal.js'
-import type { Endpoint, Replication } from '../worker/protocol.js'
+import { PRIMARY_NAME, startSentinelGroup, type SentinelGroup } from '../../test/support/sentinel.ts'
+import type { RedisServer } from '../../test/support/server.ts'
+import { RedisAdmin } from './admin/redis.ts'
+import { now } from '../history/journal.ts'
+import type { Endpoint, Replication } from '../worker/protocol.ts'
 import {
   requiresAllReplicas,
   proxyAddressMap,
   type Topology,
   type Routing,
   type RecordEvent,
-} from './topology.js'
-import { parsePosition, OffsetTracker, type ReplicationPosition } from './offset-tracker.js'
-import { PrimaryTracker, type RoleReport } from './primary-tracker.js'
+} from './topology.ts'
+import { parsePosition, OffsetTracker, type ReplicationPosition } from './offset-tracker.ts'
+import { PrimaryTracker, type RoleReport } from './primary-tracker.ts'
 
 const ROLE_POLL_MS = 20
 /** A server that does not reply within this time has an unknown role. */

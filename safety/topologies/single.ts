@@ -2,10 +2,10 @@
  * One Redis server. A red lock also uses two extra servers that no fault affects, so a majority is always
  * available.
  */
-import { startRedis, type RedisServer } from '../../test/support/server.js'
-import { RedisAdmin } from './admin/redis.js'
-import type { Endpoint } from '../worker/protocol.js'
-import type { Topology, Routing } from './topology.js'
+import { startRedis, type RedisServer } from '../../test/support/server.ts'
+import { RedisAdmin } from './admin/redis.ts'
+import type { Endpoint } from '../worker/protocol.ts'
+import type { Topology, Routing } from './topology.ts'
 
 const EXTRA_RED_LOCK_SERVERS = 2
 

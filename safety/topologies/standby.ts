@@ -3,13 +3,13 @@
  * the workers to it.
  */
 import { ensureDatabase } from '../../tools/servers/databases.mjs'
-import { postgresReplication } from '../../test/support/databases/postgres-replication.js'
-import { ReplicatedDatabase } from '../../test/support/databases/replicated.js'
-import type { DatabaseServer } from '../../test/support/databases/server.js'
-import type { SqlAdmin } from './admin/sql.js'
-import type { Endpoint } from '../worker/protocol.js'
-import type { Topology, Routing } from './topology.js'
-import { openSqlAdmin, proxiedEndpoint } from './database.js'
+import { postgresReplication } from '../../test/support/databases/postgres-replication.ts'
+import { ReplicatedDatabase } from '../../test/support/databases/replicated.ts'
+import type { DatabaseServer } from '../../test/support/databases/server.ts'
+import type { SqlAdmin } from './admin/sql.ts'
+import type { Endpoint } from '../worker/protocol.ts'
+import type { Topology, Routing } from './topology.ts'
+import { openSqlAdmin, proxiedEndpoint } from './database.ts'
 
 export class StandbyTopology implements Topology {
   readonly name = 'postgres-standby'

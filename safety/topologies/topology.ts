@@ -2,10 +2,10 @@
  * The interfaces of a topology: its servers, the endpoints that workers use, and the coordinator's admin
  * clients.
  */
-import type { LockState } from './admin/redis.js'
-import type { RemainingKey, CoordinatorEvent } from '../history/events.js'
-import type { AddressMap, Endpoint, Replication } from '../worker/protocol.js'
-import type { LockSpec } from '../workloads/lock-specs.js'
+import type { LockState } from './admin/redis.ts'
+import type { RemainingKey, CoordinatorEvent } from '../history/events.ts'
+import type { AddressMap, Endpoint, Replication } from '../worker/protocol.ts'
+import type { LockSpec } from '../workloads/lock-specs.ts'
 
 export const DATABASES = ['postgres', 'mariadb', 'mysql'] as const
 

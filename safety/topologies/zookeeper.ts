@@ -1,9 +1,9 @@
 /** A ZooKeeper ensemble of three servers, which tolerates the failure of any one. */
 import { ensureZookeeper } from '../../tools/servers/zookeeper.mjs'
-import { startEnsemble, type Ensemble } from '../../test/support/zookeeper/ensemble.js'
-import { ZookeeperAdmin } from './admin/zookeeper.js'
-import type { Endpoint } from '../worker/protocol.js'
-import type { Topology, Routing } from './topology.js'
+import { startEnsemble, type Ensemble } from '../../test/support/zookeeper/ensemble.ts'
+import { ZookeeperAdmin } from './admin/zookeeper.ts'
+import type { Endpoint } from '../worker/protocol.ts'
+import type { Topology, Routing } from './topology.ts'
 
 /**
  * ZooKeeper server settings. They disable fsync, because killing a process does not lose what it has written.

@@ -6,8 +6,8 @@ import type {
   MultiLease,
   PermitLease,
   PermitOptions,
-} from '../../src/index.js'
-import type { LockKind, LockSpec } from '../workloads/lock-specs.js'
+} from '../../src/index.ts'
+import type { LockKind, LockSpec } from '../workloads/lock-specs.ts'
 
 /** The acquire methods that all locks and semaphores share. */
 export interface Acquirer {

@@ -4,7 +4,7 @@ import { createClient, createCluster, createSentinel } from 'redis'
 import { createPool } from 'mysql2'
 import pg from 'pg'
 import postgres from 'postgres'
-import { GLIDE_TIMEOUT_MS, type ClientName, type Endpoint } from './protocol.js'
+import { GLIDE_TIMEOUT_MS, type ClientName, type Endpoint } from './protocol.ts'
 
 export interface Connection {
   readonly client: object
@@ -145,7 +145,7 @@ async function connectGlide(endpoint: RedisEndpoint): Promise<Connection> {
   if (endpoint.kind !== 'server')
     throw new Error('valkey-glide cannot be routed through the proxies in this topology')
   // Imported lazily because its native library is large.
-  const { GlideClient } = await import('../../test/support/glide.js')
+  const { GlideClient } = await import('../../test/support/glide.ts')
   const client = await GlideClient.createClient({
     addresses: toLocalAddresses([endpoint.port]),
     requestTimeout: GLIDE_TIMEOUT_MS,

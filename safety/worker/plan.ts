@@ -1,7 +1,7 @@
 /** The randomly drawn parameters of one call and its critical section. */
-import type { WorkloadProfile } from './protocol.js'
-import type { Random } from '../random.js'
-import type { AccessMode } from './access-modes.js'
+import type { WorkloadProfile } from './protocol.ts'
+import type { Random } from '../random.ts'
+import type { AccessMode } from './access-modes.ts'
 
 export interface Plan {
   readonly how: 'acquire' | 'try' | 'using'

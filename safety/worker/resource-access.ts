@@ -2,10 +2,10 @@
  * Accesses the protected resource during one critical section. On entry, the holder sets a marker (the
  * canary) and reads a value. On exit, the holder overwrites the value and removes the marker.
  */
-import type { GuardedValue, Lease } from '../../src/index.js'
-import type { CallEvent } from '../history/events.js'
-import { now } from '../history/journal.js'
-import type { ResourceStore } from './resource-store.js'
+import type { GuardedValue, Lease } from '../../src/index.ts'
+import type { CallEvent } from '../history/events.ts'
+import { now } from '../history/journal.ts'
+import type { ResourceStore } from './resource-store.ts'
 
 /** The dependencies of a `ResourceAccess`. */
 export interface ResourceAccessDependencies {

@@ -1,6 +1,6 @@
 /** The resource that the locks protect. It lives on a separate Redis server that no fault affects. */
-import { RespConnection } from '../../test/support/resp-connection.js'
-import type { Value } from '../../test/support/resp.js'
+import { RespConnection } from '../../test/support/resp-connection.ts'
+import type { Value } from '../../test/support/resp.ts'
 
 const REMOVE_CANARY_SCRIPT = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0`
 

@@ -1,5 +1,5 @@
-import type { JournalLine } from '../history/events.js'
-import { now } from '../history/journal.js'
+import type { JournalLine } from '../history/events.ts'
+import { now } from '../history/journal.ts'
 
 const TICK_MS = 5
 /** If the periodic timer fires more than this many ms late, the worker records an event-loop stall. */

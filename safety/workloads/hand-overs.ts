@@ -4,16 +4,16 @@
  * notification.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Holdfast } from '../../src/index.js'
-import { lossesOf } from '../checks/data-loss.js'
-import type { Finding } from '../checks/findings.js'
-import type { HandOverEvent } from '../history/events.js'
-import { lengthOutside, intersects } from '../history/intervals.js'
-import { now } from '../history/journal.js'
-import type { Random } from '../random.js'
-import type { History } from '../history/history.js'
-import type { LockKind } from './lock-specs.js'
-import { accessModesOf, type AccessMode } from '../worker/access-modes.js'
+import type { Holdfast } from '../../src/index.ts'
+import { lossesOf } from '../checks/data-loss.ts'
+import type { Finding } from '../checks/findings.ts'
+import type { HandOverEvent } from '../history/events.ts'
+import { lengthOutside, intersects } from '../history/intervals.ts'
+import { now } from '../history/journal.ts'
+import type { Random } from '../random.ts'
+import type { History } from '../history/history.ts'
+import type { LockKind } from './lock-specs.ts'
+import { accessModesOf, type AccessMode } from '../worker/access-modes.ts'
 
 /** The name prefix of the locks that test whether a release wakes a waiter. */
 export const HAND_OVER_PREFIX = 'handed on by '

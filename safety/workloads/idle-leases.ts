@@ -3,12 +3,12 @@
  * key. The run's other leases are so short that they are renewed that often anyway.
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import type { Holdfast, RenewOkEvent } from '../../src/index.js'
-import type { Finding } from '../checks/findings.js'
-import type { IdleLeaseEvent } from '../history/events.js'
-import type { History } from '../history/history.js'
-import { isLongStall, lengthOutside } from '../history/intervals.js'
-import { now } from '../history/journal.js'
+import type { Holdfast, RenewOkEvent } from '../../src/index.ts'
+import type { Finding } from '../checks/findings.ts'
+import type { IdleLeaseEvent } from '../history/events.ts'
+import type { History } from '../history/history.ts'
+import { isLongStall, lengthOutside } from '../history/intervals.ts'
+import { now } from '../history/journal.ts'
 
 /** The name prefix of the locks that are held without being used. */
 export const IDLE_PREFIX = 'left idle by '

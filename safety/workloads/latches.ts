@@ -2,13 +2,13 @@
  * The workload and the check for latches that only one worker uses. The worker waits for each latch while it
  * sends the count-downs one after another.
  */
-import type { CountDownLatch, Holdfast } from '../../src/index.js'
-import { lossesOf } from '../checks/data-loss.js'
-import type { Finding } from '../checks/findings.js'
-import type { LatchEvent } from '../history/events.js'
-import { now } from '../history/journal.js'
-import type { Overlap } from '../checks/overlaps.js'
-import type { History } from '../history/history.js'
+import type { CountDownLatch, Holdfast } from '../../src/index.ts'
+import { lossesOf } from '../checks/data-loss.ts'
+import type { Finding } from '../checks/findings.ts'
+import type { LatchEvent } from '../history/events.ts'
+import { now } from '../history/journal.ts'
+import type { Overlap } from '../checks/overlaps.ts'
+import type { History } from '../history/history.ts'
 
 /** The name prefix of all latches. */
 export const LATCH_PREFIX = 'latch of '

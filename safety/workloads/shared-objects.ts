@@ -4,17 +4,17 @@
  * latch every few seconds.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { CountDownLatch, Holdfast } from '../../src/index.js'
-import { UNLEASED_PREFIX, TOTAL_PERMITS } from './unleased-permits.js'
-import { lossesOf, lossesOfGrants } from '../checks/data-loss.js'
-import type { Finding } from '../checks/findings.js'
-import type { SharedObjectEvent } from '../history/events.js'
-import { intersects, type Span } from '../history/intervals.js'
-import { now } from '../history/journal.js'
-import { LATCH_PREFIX } from './latches.js'
-import type { Overlap } from '../checks/overlaps.js'
-import type { Random } from '../random.js'
-import type { History } from '../history/history.js'
+import type { CountDownLatch, Holdfast } from '../../src/index.ts'
+import { UNLEASED_PREFIX, TOTAL_PERMITS } from './unleased-permits.ts'
+import { lossesOf, lossesOfGrants } from '../checks/data-loss.ts'
+import type { Finding } from '../checks/findings.ts'
+import type { SharedObjectEvent } from '../history/events.ts'
+import { intersects, type Span } from '../history/intervals.ts'
+import { now } from '../history/journal.ts'
+import { LATCH_PREFIX } from './latches.ts'
+import type { Overlap } from '../checks/overlaps.ts'
+import type { Random } from '../random.ts'
+import type { History } from '../history/history.ts'
 
 /** The number of count-downs, from any workers, that opens a shared latch. */
 export const SHARED_LATCH_COUNT = 12

@@ -3,14 +3,14 @@
  * must have all its permits back at the end.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Holdfast, Semaphore } from '../../src/index.js'
-import { lossesOf, lossesOfGrants } from '../checks/data-loss.js'
-import type { Finding } from '../checks/findings.js'
-import type { SemaphoreEvent } from '../history/events.js'
-import { now } from '../history/journal.js'
-import type { Overlap } from '../checks/overlaps.js'
-import type { Random } from '../random.js'
-import type { History } from '../history/history.js'
+import type { Holdfast, Semaphore } from '../../src/index.ts'
+import { lossesOf, lossesOfGrants } from '../checks/data-loss.ts'
+import type { Finding } from '../checks/findings.ts'
+import type { SemaphoreEvent } from '../history/events.ts'
+import { now } from '../history/journal.ts'
+import type { Overlap } from '../checks/overlaps.ts'
+import type { Random } from '../random.ts'
+import type { History } from '../history/history.ts'
 
 /** The name prefix of all semaphores without leases. */
 export const UNLEASED_PREFIX = 'unleased permits of '

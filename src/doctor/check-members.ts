@@ -5,9 +5,9 @@ import type {
   PrimaryFacts,
   StoreFacts,
   UnavailableServer,
-} from '../engine/facts.js'
-import { findingFactory, type Finding } from './finding.js'
-import { MOVE_ADVICE } from './remedies.js'
+} from '../engine/facts.ts'
+import { findingFactory, type Finding } from './finding.ts'
+import { MOVE_ADVICE } from './remedies.ts'
 
 /** The facts needed to check whether two members of a red lock share a server. */
 export interface MemberFacts {

@@ -1,6 +1,6 @@
-import { OBJECT_KINDS, type ObjectKind } from '../engine/facts.js'
-import { checkDuration, checkName, MAX_DURATION_MS, rejectUnknownKeys } from '../options/option-checks.js'
-import { describeValue } from '../util/errors.js'
+import { OBJECT_KINDS, type ObjectKind } from '../engine/facts.ts'
+import { checkDuration, checkName, MAX_DURATION_MS, rejectUnknownKeys } from '../options/option-checks.ts'
+import { describeValue } from '../util/errors.ts'
 
 /** Options that control what the doctor checks. */
 export interface ExaminationOptions {

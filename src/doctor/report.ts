@@ -1,4 +1,4 @@
-import type { Finding, FindingSeverity } from './finding.js'
+import type { Finding, FindingSeverity } from './finding.ts'
 
 /**
  * The result of `holdfast.doctor()`. It can be serialised as JSON.

@@ -1,8 +1,8 @@
 /** Validates what a guard is given: a lease, or a resource's name and a fencing token. */
-import { assertString } from '../options/option-checks.js'
-import { abbreviate } from '../util/abbreviate.js'
-import { describeValue } from '../util/errors.js'
-import { warnOfInvisibleCharacter } from '../util/invisible-characters.js'
+import { assertString } from '../options/option-checks.ts'
+import { abbreviate } from '../util/abbreviate.ts'
+import { describeValue } from '../util/errors.ts'
+import { warnOfInvisibleCharacter } from '../util/invisible-characters.ts'
 
 /** What a guard uses of a `FencedLease` or a leader's `Term`. */
 export interface GuardedLease {

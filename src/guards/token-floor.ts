@@ -1,5 +1,5 @@
-import { StaleTokenError } from '../errors.js'
-import { tokenOf, type GuardedLease } from './fence.js'
+import { StaleTokenError } from '../errors.ts'
+import { tokenOf, type GuardedLease } from './fence.ts'
 
 /**
  * Stops a stale lock holder from accessing a resource that is managed by a single process.

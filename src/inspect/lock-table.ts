@@ -1,8 +1,8 @@
-import type { LockTable } from '../engine/engine.js'
-import { ClosedError } from '../errors.js'
-import { toEngineError, withEndpoint, toUnavailableError } from '../lease/commands/failures.js'
-import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { withTimeout } from '../util/timeouts.js'
+import type { LockTable } from '../engine/engine.ts'
+import { ClosedError } from '../errors.ts'
+import { toEngineError, withEndpoint, toUnavailableError } from '../lease/commands/failures.ts'
+import type { LockRuntime } from '../lease/waiting/lock-runtime.ts'
+import { withTimeout } from '../util/timeouts.ts'
 
 /**
  * Returns the name of the SQL lock table and whether it exists, or undefined if the store is not a SQL

@@ -1,11 +1,11 @@
-import type { ObjectType } from '../diagnostics.js'
-import type { UnleasedPermits } from '../lease/hold/open-permits.js'
-import type { Hold } from '../lease/hold/hold.js'
-import { HeldLease } from '../lease/hold/lease.js'
-import type { Call } from '../lease/commands/call.js'
-import { SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
-import { typeOf } from '../lease/targets/target.js'
-import type { Runtime } from '../lease/runtime.js'
+import type { ObjectType } from '../diagnostics.ts'
+import type { UnleasedPermits } from '../lease/hold/open-permits.ts'
+import type { Hold } from '../lease/hold/hold.ts'
+import { HeldLease } from '../lease/hold/lease.ts'
+import type { Call } from '../lease/commands/call.ts'
+import { SITE_NOT_CAPTURED } from '../lease/commands/call-sites.ts'
+import { typeOf } from '../lease/targets/target.ts'
+import type { Runtime } from '../lease/runtime.ts'
 
 /** A lock, semaphore or latch that this `Holdfast` holds or waits for, as listed by `holdfast.held()`. */
 export interface OwnLock {

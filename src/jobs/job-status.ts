@@ -1,14 +1,14 @@
 /** Implements `Holdfast.jobs` and `Holdfast.resetJob`. */
-import { events } from '../diagnostics.js'
-import { runNameOf, tickNameOf } from '../engine/operations/tick.js'
-import { ClosedError, UnavailableError, WrongTypeError } from '../errors.js'
-import type { CallRuntime } from '../lease/commands/call-runtime.js'
-import { isPermanentFailure, toEngineError, toUnavailableError } from '../lease/commands/failures.js'
-import { mapLimited } from '../lease/groups/concurrency-limiter.js'
-import type { Target } from '../lease/targets/target.js'
-import { globLiteral } from '../util/glob.js'
-import { JobStore } from './job-store.js'
-import { fetchRun, holdsLock, NO_RUN, runOfTick, type StoredRun } from './run-record.js'
+import { events } from '../diagnostics.ts'
+import { runNameOf, tickNameOf } from '../engine/operations/tick.ts'
+import { ClosedError, UnavailableError, WrongTypeError } from '../errors.ts'
+import type { CallRuntime } from '../lease/commands/call-runtime.ts'
+import { isPermanentFailure, toEngineError, toUnavailableError } from '../lease/commands/failures.ts'
+import { mapLimited } from '../lease/groups/concurrency-limiter.ts'
+import type { Target } from '../lease/targets/target.ts'
+import { globLiteral } from '../util/glob.ts'
+import { JobStore } from './job-store.ts'
+import { fetchRun, holdsLock, NO_RUN, runOfTick, type StoredRun } from './run-record.ts'
 
 /** Options of `holdfast.jobs()`. */
 export interface JobsOptions {

@@ -1,13 +1,13 @@
-import { EngineError } from '../engine/engine.js'
-import type { ReplyOf, TickOperation, WrongTypeReply } from '../engine/operations.js'
-import { ClosedError, WrongTypeError } from '../errors.js'
-import type { CallRuntime } from '../lease/commands/call-runtime.js'
-import { FailureStreak } from '../lease/commands/failure-streak.js'
-import { isRetryable, isTransient, toEngineError, toUnavailableError } from '../lease/commands/failures.js'
-import { RetriedRequest } from '../lease/commands/request.js'
-import { retry } from '../lease/commands/retry.js'
-import type { Target } from '../lease/targets/target.js'
-import type { StartWait } from './start-wait.js'
+import { EngineError } from '../engine/engine.ts'
+import type { ReplyOf, TickOperation, WrongTypeReply } from '../engine/operations.ts'
+import { ClosedError, WrongTypeError } from '../errors.ts'
+import type { CallRuntime } from '../lease/commands/call-runtime.ts'
+import { FailureStreak } from '../lease/commands/failure-streak.ts'
+import { isRetryable, isTransient, toEngineError, toUnavailableError } from '../lease/commands/failures.ts'
+import { RetriedRequest } from '../lease/commands/request.ts'
+import { retry } from '../lease/commands/retry.ts'
+import type { Target } from '../lease/targets/target.ts'
+import type { StartWait } from './start-wait.ts'
 
 /** Sends one call's operations on a job's records. All of them are safe to repeat. */
 export class JobStore {

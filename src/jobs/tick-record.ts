@@ -1,8 +1,8 @@
 /** Reads and advances the stored tick of a job. */
-import type { TickRecord } from '../engine/operations.js'
-import { tickNameOf } from '../engine/operations/tick.js'
-import { ManualClock, type Clock } from '../util/clock.js'
-import type { JobStore } from './job-store.js'
+import type { TickRecord } from '../engine/operations.ts'
+import { tickNameOf } from '../engine/operations/tick.ts'
+import { ManualClock, type Clock } from '../util/clock.ts'
+import type { JobStore } from './job-store.ts'
 
 /** How far a tick may be ahead of the store's clock. A wrong clock can suppress ticks for at most this long. */
 export const TOLERANCE_MS = 60_000

@@ -1,12 +1,12 @@
-import { abbreviate } from '../util/abbreviate.js'
-import type { Lease } from '../lease/hold/lease.js'
-import { Busy } from '../lease/waiting/lock-call.js'
-import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { waitTimeOf, type AcquireOptions } from '../options/options.js'
-import type { TryUsingResult, UnderLease } from './lock.js'
-import { parseUsingArguments, runWithLease, type RunnableLease } from './run-with-lease.js'
-import { waitTimeoutError } from './wait-timeout.js'
-import { printAs } from '../util/print-as.js'
+import { abbreviate } from '../util/abbreviate.ts'
+import type { Lease } from '../lease/hold/lease.ts'
+import { Busy } from '../lease/waiting/lock-call.ts'
+import type { LockRuntime } from '../lease/waiting/lock-runtime.ts'
+import { waitTimeOf, type AcquireOptions } from '../options/options.ts'
+import type { TryUsingResult, UnderLease } from './lock.ts'
+import { parseUsingArguments, runWithLease, type RunnableLease } from './run-with-lease.ts'
+import { waitTimeoutError } from './wait-timeout.ts'
+import { printAs } from '../util/print-as.ts'
 
 /**
  * A lease that can cancel its minimum hold time (`minHold`). `using` does that when its callback fails and

@@ -1,18 +1,18 @@
-import { Busy } from '../lease/waiting/lock-call.js'
-import type { GroupLease } from '../lease/groups/group-lease.js'
-import type { Lease } from '../lease/hold/lease.js'
-import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { noReleaseRequestsError } from '../options/option-checks.js'
+import { Busy } from '../lease/waiting/lock-call.ts'
+import type { GroupLease } from '../lease/groups/group-lease.ts'
+import type { Lease } from '../lease/hold/lease.ts'
+import type { LockRuntime } from '../lease/waiting/lock-runtime.ts'
+import { noReleaseRequestsError } from '../options/option-checks.ts'
 import {
   resolveAcquireOptions,
   waitTimeOf,
   type AcquireOptions,
   type ResolvedAcquireOptions,
-} from '../options/options.js'
-import type { ExclusiveLock } from './lock.js'
-import type { Holder } from './holder.js'
-import { BaseLock } from './base-lock.js'
-import { checkArguments } from '../options/extra-arguments.js'
+} from '../options/options.ts'
+import type { ExclusiveLock } from './lock.ts'
+import type { Holder } from './holder.ts'
+import { BaseLock } from './base-lock.ts'
+import { checkArguments } from '../options/extra-arguments.ts'
 
 /** The base class of locks that consist of several member locks: multi-locks and red locks. */
 export abstract class GroupLock<L extends Lease, H extends GroupLease & L>

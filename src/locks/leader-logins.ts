@@ -1,9 +1,9 @@
-import { warn } from '../diagnostics.js'
-import { toUnavailableError, withEndpoint } from '../lease/commands/failures.js'
-import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { abortReason } from '../util/errors.js'
-import { PeriodicCheck } from '../util/periodic-check.js'
-import { listenForAbort } from '../util/signals.js'
+import { warn } from '../diagnostics.ts'
+import { toUnavailableError, withEndpoint } from '../lease/commands/failures.ts'
+import type { LockRuntime } from '../lease/waiting/lock-runtime.ts'
+import { abortReason } from '../util/errors.ts'
+import { PeriodicCheck } from '../util/periodic-check.ts'
+import { listenForAbort } from '../util/signals.ts'
 
 const CHECK_INTERVAL_MS = 1_000
 const GIVE_UP_AFTER_MS = 60_000

@@ -1,24 +1,24 @@
-import { checkNoExtraArgument } from '../options/extra-arguments.js'
-import { ClosedError, type MemberResult } from '../errors.js'
-import type { Busy } from '../lease/waiting/lock-call.js'
-import { findMemberLease, type GroupLease } from '../lease/groups/group-lease.js'
-import type { Lease } from '../lease/hold/lease.js'
-import { forceRelease, inspectHolders, type Holders } from '../lease/acquire/holders.js'
-import type { GroupMember } from '../lease/groups/member.js'
+import { checkNoExtraArgument } from '../options/extra-arguments.ts'
+import { ClosedError, type MemberResult } from '../errors.ts'
+import type { Busy } from '../lease/waiting/lock-call.ts'
+import { findMemberLease, type GroupLease } from '../lease/groups/group-lease.ts'
+import type { Lease } from '../lease/hold/lease.ts'
+import { forceRelease, inspectHolders, type Holders } from '../lease/acquire/holders.ts'
+import type { GroupMember } from '../lease/groups/member.ts'
 import {
   acquireQuorum,
   findReenterableMemberLease,
   findBlockingMemberLease,
-} from '../lease/groups/quorum/quorum-acquire.js'
-import type { HeldQuorumLease } from '../lease/groups/quorum/quorum-lease.js'
-import { createQuorumError, type QuorumLockConfig, type QuorumMember } from '../lease/groups/quorum/quorum.js'
-import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { checkDuration, rejectUnknownObjectKeys } from '../options/option-checks.js'
-import { checkNesting, type AcquireOptions, type NestingOptions } from '../options/options.js'
-import { GroupLock } from './group-lock.js'
-import { fetchHolder, type Holder } from './holder.js'
-import { checkOwner } from './single-lock.js'
-import type { ExclusiveLock } from './lock.js'
+} from '../lease/groups/quorum/quorum-acquire.ts'
+import type { HeldQuorumLease } from '../lease/groups/quorum/quorum-lease.ts'
+import { createQuorumError, type QuorumLockConfig, type QuorumMember } from '../lease/groups/quorum/quorum.ts'
+import type { LockRuntime } from '../lease/waiting/lock-runtime.ts'
+import { checkDuration, rejectUnknownObjectKeys } from '../options/option-checks.ts'
+import { checkNesting, type AcquireOptions, type NestingOptions } from '../options/options.ts'
+import { GroupLock } from './group-lock.ts'
+import { fetchHolder, type Holder } from './holder.ts'
+import { checkOwner } from './single-lock.ts'
+import type { ExclusiveLock } from './lock.ts'
 
 /**
  * One lock over several independent servers. A holder needs a majority of them, so the lock survives the

@@ -1,12 +1,12 @@
 /** Explains why a call for a lock has timed out. */
-import { WaitTimeoutError } from '../errors.js'
-import { findNestedLease, reentryAdviceFor } from '../lease/acquire/self-wait.js'
-import { findMemberLease } from '../lease/groups/group-lease.js'
-import { findOwnBlocker, type GroupMember } from '../lease/groups/member.js'
-import { BusyMember } from '../lease/groups/multi/member-outcomes.js'
-import { HeldLease } from '../lease/hold/lease.js'
-import type { Busy } from '../lease/waiting/lock-call.js'
-import { needsManualRelease } from '../lease/warnings/self-wait.js'
+import { WaitTimeoutError } from '../errors.ts'
+import { findNestedLease, reentryAdviceFor } from '../lease/acquire/self-wait.ts'
+import { findMemberLease } from '../lease/groups/group-lease.ts'
+import { findOwnBlocker, type GroupMember } from '../lease/groups/member.ts'
+import { BusyMember } from '../lease/groups/multi/member-outcomes.ts'
+import { HeldLease } from '../lease/hold/lease.ts'
+import type { Busy } from '../lease/waiting/lock-call.ts'
+import { needsManualRelease } from '../lease/warnings/self-wait.ts'
 
 /** Each timeout searches the holds, so without a limit, a burst of timeouts would block the event loop for seconds. */
 const MAX_SEARCHED_HOLDS = 1_000

@@ -1,5 +1,5 @@
-import { quoteValue } from '../util/errors.js'
-import { assertString, checkBoolean, checkRange } from './option-checks.js'
+import { quoteValue } from '../util/errors.ts'
+import { assertString, checkBoolean, checkRange } from './option-checks.ts'
 
 /** Options for PostgreSQL, MySQL, MariaDB and SQLite. */
 export interface DatabaseOptions {

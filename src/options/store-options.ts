@@ -1,5 +1,5 @@
-import { DATABASE_KEYS } from './database-options.js'
-import type { ResolvedHoldfastOptions } from './options.js'
+import { DATABASE_KEYS } from './database-options.ts'
+import type { ResolvedHoldfastOptions } from './options.ts'
 
 type StoreKind = 'redis' | 'database' | 'zookeeper'
 

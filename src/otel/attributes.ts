@@ -1,6 +1,6 @@
 import type { Attributes } from '@opentelemetry/api'
-import type { ObjectEvent } from '../diagnostics.js'
-import { runSafely } from './channels.js'
+import type { ObjectEvent } from '../diagnostics.ts'
+import { runSafely } from './channels.ts'
 
 /** Whether to report lock names, or a function mapping them to labels. */
 export type NamesOption = boolean | ((name: string) => string | undefined)

@@ -1,5 +1,5 @@
 import { context, ROOT_CONTEXT } from '@opentelemetry/api'
-import { runSafely } from './channels.js'
+import { runSafely } from './channels.ts'
 
 /** The queue is flushed at this size to limit memory use, because each queued event retains its payload. */
 const MAX_BATCH_SIZE = 100

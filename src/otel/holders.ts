@@ -1,4 +1,4 @@
-import type { LockEvent, LostEvent, ReleaseEvent } from '../diagnostics.js'
+import type { LockEvent, LostEvent, ReleaseEvent } from '../diagnostics.ts'
 
 interface Holder<T> {
   readonly state: T

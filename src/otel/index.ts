@@ -2,4 +2,4 @@
  * OpenTelemetry metrics and spans. Start with {@link observeLocks}.
  * @module holdfast/otel
  */
-export { observeLocks, type ObserveOptions } from './observe-locks.js'
+export { observeLocks, type ObserveOptions } from './observe-locks.ts'

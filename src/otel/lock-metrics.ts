@@ -7,13 +7,13 @@ import type {
   ReleaseEvent,
   TickEvent,
   WaitedEvent,
-} from '../diagnostics.js'
-import type { LossReason } from '../errors.js'
-import { errorAttributes, type AttributesOf } from './attributes.js'
-import { BatchQueue } from './batch-queue.js'
-import type { Listeners, EventObserver } from './channels.js'
-import { endOfHold, Holders } from './holders.js'
-import { createInstruments, type Instruments } from './instruments.js'
+} from '../diagnostics.ts'
+import type { LossReason } from '../errors.ts'
+import { errorAttributes, type AttributesOf } from './attributes.ts'
+import { BatchQueue } from './batch-queue.ts'
+import type { Listeners, EventObserver } from './channels.ts'
+import { endOfHold, Holders } from './holders.ts'
+import { createInstruments, type Instruments } from './instruments.ts'
 
 /** Every loss reason. The `Record` type makes the compiler check that none is missing. */
 const LOSS_REASONS: Readonly<Record<LossReason, true>> = {

@@ -12,10 +12,10 @@ import type {
   LostEvent,
   ReleaseEvent,
   WaitedEvent,
-} from '../diagnostics.js'
-import { errorAttributes, type AttributesOf } from './attributes.js'
-import type { Listeners, EventObserver } from './channels.js'
-import { endOfHold, Holders } from './holders.js'
+} from '../diagnostics.ts'
+import { errorAttributes, type AttributesOf } from './attributes.ts'
+import type { Listeners, EventObserver } from './channels.ts'
+import { endOfHold, Holders } from './holders.ts'
 
 interface AcquireSpan {
   readonly span: Span

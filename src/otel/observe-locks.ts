@@ -1,10 +1,10 @@
 import { metrics, trace, type Meter, type Tracer } from '@opentelemetry/api'
-import { describeValue } from '../util/errors.js'
-import { rejectUnknownKeys } from '../options/option-checks.js'
-import { createAttributeCache, type NamesOption } from './attributes.js'
-import { subscribeObserver } from './channels.js'
-import { LockMetrics } from './lock-metrics.js'
-import { LockSpans } from './lock-spans.js'
+import { describeValue } from '../util/errors.ts'
+import { rejectUnknownKeys } from '../options/option-checks.ts'
+import { createAttributeCache, type NamesOption } from './attributes.ts'
+import { subscribeObserver } from './channels.ts'
+import { LockMetrics } from './lock-metrics.ts'
+import { LockSpans } from './lock-spans.ts'
 
 /** Options for {@link observeLocks}. */
 export interface ObserveOptions {

@@ -1,4 +1,4 @@
-import { isPackageMissing } from '../util/client-library.js'
+import { isPackageMissing } from '../util/client-library.ts'
 
 /**
  * Returns a function that loads a store's chunk on its first call, and returns the same store afterwards. That

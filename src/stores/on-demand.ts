@@ -1,9 +1,9 @@
 // The stores that the built package loads on first use, so that users of other stores do not pay for parsing
 // them. The build replaces this file with one that requires a chunk per store: see tools/build/store-chunks.mjs.
-import * as memory from './memory/backend.js'
-import * as sql from './sql/index.js'
-import * as sqlite from './sql/sqlite/index.js'
-import * as zookeeper from './zookeeper/backend.js'
+import * as memory from './memory/backend.ts'
+import * as sql from './sql/index.ts'
+import * as sqlite from './sql/sqlite/index.ts'
+import * as zookeeper from './zookeeper/backend.ts'
 
 /**
  * Returns the memory store. Its chunk has the model, which the stores below share.

@@ -1,10 +1,10 @@
-import { WaitTimeoutError } from '../errors.js'
-import type { TryUsingResult } from '../locks/lock.js'
-import { runWithLease, type RunnableLease } from '../locks/run-with-lease.js'
-import { checkArguments } from '../options/extra-arguments.js'
-import { waitTimeOf, type ResolvedHoldfastOptions, type WaitOptions } from '../options/options.js'
-import { parsePermitArguments, parsePermitUsingArguments, type PermitArguments } from './call-arguments.js'
-import { printAs } from '../util/print-as.js'
+import { WaitTimeoutError } from '../errors.ts'
+import type { TryUsingResult } from '../locks/lock.ts'
+import { runWithLease, type RunnableLease } from '../locks/run-with-lease.ts'
+import { checkArguments } from '../options/extra-arguments.ts'
+import { waitTimeOf, type ResolvedHoldfastOptions, type WaitOptions } from '../options/options.ts'
+import { parsePermitArguments, parsePermitUsingArguments, type PermitArguments } from './call-arguments.ts'
+import { printAs } from '../util/print-as.ts'
 
 /** The result of a call that ended without its permits. */
 export class TooFewPermits {

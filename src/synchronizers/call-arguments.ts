@@ -1,6 +1,6 @@
-import { abbreviate } from '../util/abbreviate.js'
-import { describeValue } from '../util/errors.js'
-import { checkDuration, checkInteger, rejectUnknownKeys } from '../options/option-checks.js'
+import { abbreviate } from '../util/abbreviate.ts'
+import { describeValue } from '../util/errors.ts'
+import { checkDuration, checkInteger, rejectUnknownKeys } from '../options/option-checks.ts'
 
 /** The parsed arguments of `acquire`. */
 export interface PermitArguments<Options extends object> {

@@ -1,10 +1,10 @@
-import { WaitTimeoutError } from '../errors.js'
-import { publishGranted, publishTimeout, reportIfPublishRefused } from '../lease/commands/call-events.js'
-import { checkCallMayStart, runCall } from '../lease/commands/run-call.js'
-import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { checkInteger } from '../options/option-checks.js'
-import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
-import { LatchQueue, LatchCall } from '../lease/waiting/latch-queue.js'
+import { WaitTimeoutError } from '../errors.ts'
+import { publishGranted, publishTimeout, reportIfPublishRefused } from '../lease/commands/call-events.ts'
+import { checkCallMayStart, runCall } from '../lease/commands/run-call.ts'
+import type { LockRuntime } from '../lease/waiting/lock-runtime.ts'
+import { checkInteger } from '../options/option-checks.ts'
+import { resolveWaitOptions, type WaitOptions } from '../options/options.ts'
+import { LatchQueue, LatchCall } from '../lease/waiting/latch-queue.ts'
 import {
   queryTarget,
   requestChange,
@@ -12,10 +12,10 @@ import {
   type RequestIdentity,
   type Send,
   type RequestTarget,
-} from '../lease/commands/request.js'
-import { resolveTtlMs, type TrySetOptions } from './call-arguments.js'
-import { printAs } from '../util/print-as.js'
-import { checkArguments, checkNoExtraArgument } from '../options/extra-arguments.js'
+} from '../lease/commands/request.ts'
+import { resolveTtlMs, type TrySetOptions } from './call-arguments.ts'
+import { printAs } from '../util/print-as.ts'
+import { checkArguments, checkNoExtraArgument } from '../options/extra-arguments.ts'
 
 /**
  * A shared counter that releases all waiters when it reaches zero, compatible with Redisson's

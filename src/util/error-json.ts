@@ -3,7 +3,7 @@
  * objects of a client library.
  */
 import { EventEmitter } from 'node:events'
-import { isError, withoutSecrets } from './errors.js'
+import { isError, withoutSecrets } from './errors.ts'
 
 /** The maximum nesting depth that is copied. It limits the output for a long chain of causes. */
 const MAX_DEPTH = 16

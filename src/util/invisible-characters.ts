@@ -1,6 +1,6 @@
 /** Warns of names that look the same as another name, for example because a Windows file left a carriage return. */
-import { abbreviate } from './abbreviate.js'
-import { addIfNew } from './objects.js'
+import { abbreviate } from './abbreviate.ts'
+import { addIfNew } from './objects.ts'
 
 /** Control and format characters, line separators, and a no-break space at either end. */
 const INVISIBLE_CHARACTER = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]|^[\xa0\u2007\u202f]|[\xa0\u2007\u202f]$/u

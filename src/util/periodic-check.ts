@@ -1,4 +1,4 @@
-import { canTimerStillFire, type Clock, type Timer } from './clock.js'
+import { canTimerStillFire, type Clock, type Timer } from './clock.ts'
 
 /**
  * Runs a periodic check for as long as there is something to monitor. It uses one timer while active and none

@@ -1,4 +1,4 @@
-import { systemClock, type Timer } from './clock.js'
+import { systemClock, type Timer } from './clock.ts'
 
 /** Keeps the Node.js process alive while there have been more calls to `ref()` than to `unref()`. */
 export class ProcessRef {

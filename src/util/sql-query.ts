@@ -1,5 +1,5 @@
 /** Helpers for running statements on the caller's own connection, through any driver or ORM. */
-import { describeValue } from './errors.js'
+import { describeValue } from './errors.ts'
 
 /**
  * Runs one statement with the values of its placeholders, e.g. `(text, values) => client.query(text, values)`.

@@ -1,4 +1,4 @@
-import { systemClock, type Clock, type Timer } from './clock.js'
+import { systemClock, type Clock, type Timer } from './clock.ts'
 
 /** A timer that fires more than this many milliseconds late indicates that the event loop was stalled. */
 const STALL_THRESHOLD_MS = 5

@@ -1,4 +1,4 @@
-import type { Engine } from '../engine/engine.js'
+import type { Engine } from '../engine/engine.ts'
 
 const MAX_KEYS_PER_READ = 100
 

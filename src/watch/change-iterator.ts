@@ -1,5 +1,5 @@
-import { ChangeBuffer } from './change-buffer.js'
-import type { Change } from './change.js'
+import { ChangeBuffer } from './change-buffer.ts'
+import type { Change } from './change.ts'
 
 interface PendingNextCall {
   resolve(result: IteratorResult<Change, undefined>): void

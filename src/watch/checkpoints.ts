@@ -1,10 +1,10 @@
-import { abbreviate } from '../util/abbreviate.js'
-import { EngineError } from '../engine/engine.js'
-import type { KeySnapshot } from '../engine/operations.js'
-import { WrongTypeError } from '../errors.js'
-import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { toObservation, type Observation } from './compare.js'
-import type { Baseline } from './observer.js'
+import { abbreviate } from '../util/abbreviate.ts'
+import { EngineError } from '../engine/engine.ts'
+import type { KeySnapshot } from '../engine/operations.ts'
+import { WrongTypeError } from '../errors.ts'
+import type { LockRuntime } from '../lease/waiting/lock-runtime.ts'
+import { toObservation, type Observation } from './compare.ts'
+import type { Baseline } from './observer.ts'
 
 /**
  * The minimum TTL of the checkpoints. They are kept for at least this long after the last watch refreshed

@@ -1,5 +1,5 @@
-import type { KeySnapshot } from '../engine/operations.js'
-import type { WatchEvent } from './change.js'
+import type { KeySnapshot } from '../engine/operations.ts'
+import type { WatchEvent } from './change.ts'
 
 /** A snapshot of a key, with the time range in which the key is expected to expire. */
 export interface Observation {

@@ -1,6 +1,6 @@
-import type { Clock } from '../util/clock.js'
-import type { KeyTopic, Engine, KeyEvent, Subscription } from '../engine/engine.js'
-import { waitAtMost } from '../util/timeouts.js'
+import type { Clock } from '../util/clock.ts'
+import type { KeyTopic, Engine, KeyEvent, Subscription } from '../engine/engine.ts'
+import { waitAtMost } from '../util/timeouts.ts'
 
 /** The callbacks of a `KeyspaceListener`. */
 export interface KeyspaceListenerEvents {

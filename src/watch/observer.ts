@@ -1,13 +1,13 @@
-import { abbreviate } from '../util/abbreviate.js'
-import type { Timer } from '../util/clock.js'
-import { diagnose, warn } from '../diagnostics.js'
-import { EngineError, newDelivery, type KeyTopic, type KeyEvent } from '../engine/engine.js'
-import type { KeySnapshot, Operation, ReplyOf, WatchNotificationsReply } from '../engine/operations.js'
-import { printable } from '../identity.js'
-import { Interrupt } from '../lease/commands/interrupt.js'
-import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { Schedule, type Scheduled } from '../lease/hold/schedule.js'
-import { splitIntoBatches } from './batches.js'
+import { abbreviate } from '../util/abbreviate.ts'
+import type { Timer } from '../util/clock.ts'
+import { diagnose, warn } from '../diagnostics.ts'
+import { EngineError, newDelivery, type KeyTopic, type KeyEvent } from '../engine/engine.ts'
+import type { KeySnapshot, Operation, ReplyOf, WatchNotificationsReply } from '../engine/operations.ts'
+import { printable } from '../identity.ts'
+import { Interrupt } from '../lease/commands/interrupt.ts'
+import type { LockRuntime } from '../lease/waiting/lock-runtime.ts'
+import { Schedule, type Scheduled } from '../lease/hold/schedule.ts'
+import { splitIntoBatches } from './batches.ts'
 import {
   ABSENT,
   findDifferences,
@@ -17,9 +17,9 @@ import {
   type Difference,
   type NotificationSummary,
   type Observation,
-} from './compare.js'
-import { KeyspaceListener } from './keyspace-listener.js'
-import { addIfNew } from '../util/objects.js'
+} from './compare.ts'
+import { KeyspaceListener } from './keyspace-listener.ts'
+import { addIfNew } from '../util/objects.ts'
 
 /** How the observer detects changes: through keyspace notifications, or by polling. */
 export type ObserverMode = 'notifications' | 'polling'

@@ -1,6 +1,6 @@
-import { abbreviate } from '../util/abbreviate.js'
-import { findGlobMistake } from '../util/glob.js'
-import type { ExclusiveLock } from '../locks/lock.js'
+import { abbreviate } from '../util/abbreviate.ts'
+import { findGlobMistake } from '../util/glob.ts'
+import type { ExclusiveLock } from '../locks/lock.ts'
 import {
   checkFunction,
   checkBoolean,
@@ -8,10 +8,10 @@ import {
   checkAbortSignal,
   checkDuration,
   rejectUnknownKeys,
-} from '../options/option-checks.js'
-import { describeValue } from '../util/errors.js'
-import { warnOfInvisibleCharacter } from '../util/invisible-characters.js'
-import type { WatchCallback, WatchErrorCallback } from './change.js'
+} from '../options/option-checks.ts'
+import { describeValue } from '../util/errors.ts'
+import { warnOfInvisibleCharacter } from '../util/invisible-characters.ts'
+import type { WatchCallback, WatchErrorCallback } from './change.ts'
 
 /** The keys to watch: one key, a list of keys, or a glob pattern. */
 export type WatchKeys = string | readonly string[] | WatchPattern

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import type { ExclusiveLock, Lease } from '../../src/index.js'
-import { collectEvents, onEvent } from './events.js'
-import { eventLoopTurns, TrackedPromise } from './concurrency.js'
-import type { LockHarness } from './harness.js'
+import type { ExclusiveLock, Lease } from '../../src/index.ts'
+import { collectEvents, onEvent } from './events.ts'
+import { eventLoopTurns, TrackedPromise } from './concurrency.ts'
+import type { LockHarness } from './harness.ts'
 
 const reason = new Error('the caller has gone')
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import type { AcquireOptions, ExclusiveLock } from '../../src/index.js'
-import type { LockHarness } from './harness.js'
+import type { AcquireOptions, ExclusiveLock } from '../../src/index.ts'
+import type { LockHarness } from './harness.ts'
 
 type InvalidOption = readonly [
   option: string,

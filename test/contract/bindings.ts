@@ -6,8 +6,8 @@
  *
  * vitest.config.ts loads this file, so it must not import any suite.
  */
-import { inMatrixRun } from '../support/matrix.js'
-import { TOPOLOGY_NAMES } from './plan.js'
+import { inMatrixRun } from '../support/matrix.ts'
+import { TOPOLOGY_NAMES } from './plan.ts'
 
 const DATABASES = ['postgres', 'mysql', 'mariadb'] as const
 /** MySQL shares MariaDB's dialect and is slower to start, so it repeats these suites in the deep run. */

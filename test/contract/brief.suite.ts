@@ -3,7 +3,7 @@
  * lease ends during a test, so a slow machine cannot change the result.
  */
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { connect, type Holdfast } from '../../src/index.js'
+import { connect, type Holdfast } from '../../src/index.ts'
 
 interface Acquirable {
   acquire(): Promise<{ release(): Promise<unknown> }>

@@ -4,12 +4,12 @@ import { Cluster as Cluster6, Redis as Redis6 } from 'ioredis'
 import { Cluster as Cluster5, Redis as Redis5 } from 'ioredis5'
 import * as iovalkey from 'iovalkey'
 import * as nodeRedis6 from 'redis'
-import { currentProcess } from '../sim/core/process.js'
-import { GLIDE_TIMEOUTS, GlideClient, GlideClusterClient, NodeDiscoveryMode } from '../support/glide.js'
-import { IS_NODE_REDIS_4, nodeRedis5 } from '../support/node-redis-5.js'
-import { reuseNodeRedisClasses } from './node-redis-classes.js'
-import type { ClientName } from './plan.js'
-import type { Endpoint, Credentials } from './topologies.js'
+import { currentProcess } from '../sim/core/process.ts'
+import { GLIDE_TIMEOUTS, GlideClient, GlideClusterClient, NodeDiscoveryMode } from '../support/glide.ts'
+import { IS_NODE_REDIS_4, nodeRedis5 } from '../support/node-redis-5.ts'
+import { reuseNodeRedisClasses } from './node-redis-classes.ts'
+import type { ClientName } from './plan.ts'
+import type { Endpoint, Credentials } from './topologies.ts'
 
 /** A connected client. */
 export interface OpenClient {

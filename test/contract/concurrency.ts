@@ -1,7 +1,7 @@
 /** Helpers for testing concurrent code. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
-import { eventually } from '../support/eventually.js'
+import { eventually } from '../support/eventually.ts'
 
 /** A promise that the test resolves by calling `open()`. */
 export class Gate {

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import type { HoldfastEvents } from '../../src/index.js'
-import { collectEvents } from './events.js'
-import { TrackedPromise } from './concurrency.js'
-import { SHORT_TTL_MS, OTHER_OWNER, type LockHarness } from './harness.js'
-import { objectFields, callFields } from './event-fields.js'
+import type { HoldfastEvents } from '../../src/index.ts'
+import { collectEvents } from './events.ts'
+import { TrackedPromise } from './concurrency.ts'
+import { SHORT_TTL_MS, OTHER_OWNER, type LockHarness } from './harness.ts'
+import { objectFields, callFields } from './event-fields.ts'
 
 const aDuration = expect.toSatisfy((ms: unknown) => typeof ms === 'number' && ms >= 0) as number
 

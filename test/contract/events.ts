@@ -1,9 +1,9 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { vi } from 'vitest'
-import type { HoldfastEvents, WakeupEvent } from '../../src/index.js'
-import { LockQueue } from '../../src/lease/waiting/lock-queue.js'
-import { TrackedPromise } from './concurrency.js'
-import { addCleanup, type Environment } from './harness.js'
+import type { HoldfastEvents, WakeupEvent } from '../../src/index.ts'
+import { LockQueue } from '../../src/lease/waiting/lock-queue.ts'
+import { TrackedPromise } from './concurrency.ts'
+import { addCleanup, type Environment } from './harness.ts'
 
 /** Collects a channel's events for one lock until the test ends. */
 export function collectEvents<N extends keyof HoldfastEvents>(channel: N, lock: string): HoldfastEvents[N][] {

@@ -1,5 +1,5 @@
 /** The child process of first-connection.suite.ts. It must exit by itself, long before its attempts would end. */
-import { connect, createHoldfast, isHoldfastError } from '../../src/index.js'
+import { connect, createHoldfast, isHoldfastError } from '../../src/index.ts'
 
 const [reachable = '', ...unreachable] = process.argv.slice(2)
 createHoldfast(reachable).lock('unused')

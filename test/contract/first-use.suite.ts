@@ -1,13 +1,13 @@
 /** Tests `createHoldfast(address)`, which connects on first use. Nothing here depends on timing. */
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { connect, createHoldfast, type Holdfast, type HoldfastOptions } from '../../src/index.js'
-import { eventually } from '../support/eventually.js'
-import { untilQueueSleeps } from './events.js'
-import { closeAfterTest, Harness, lockHarness, type Environment } from './harness.js'
-import { engineOf } from './latency-environment.js'
-import { names } from './names.suite.js'
-import { onceSuite } from './once.suite.js'
-import { using } from './using.suite.js'
+import { connect, createHoldfast, type Holdfast, type HoldfastOptions } from '../../src/index.ts'
+import { eventually } from '../support/eventually.ts'
+import { untilQueueSleeps } from './events.ts'
+import { closeAfterTest, Harness, lockHarness, type Environment } from './harness.ts'
+import { engineOf } from './latency-environment.ts'
+import { names } from './names.suite.ts'
+import { onceSuite } from './once.suite.ts'
+import { using } from './using.suite.ts'
 
 /** So that a busy machine cannot fail a call that has to load a client and connect. */
 const PATIENT = { commandTimeout: 20_000, unavailableAfter: 40_000 }

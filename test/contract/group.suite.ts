@@ -1,6 +1,6 @@
 import { describe } from 'vitest'
-import { commonLockTests } from './common-lock.suite.js'
-import { lockHarness, type Depth, type Harness } from './harness.js'
+import { commonLockTests } from './common-lock.suite.ts'
+import { lockHarness, type Depth, type Harness } from './harness.ts'
 
 /**
  * Runs the common lock tests on a multi-lock and a red lock with one member, which must behave like a single

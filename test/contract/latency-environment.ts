@@ -2,12 +2,12 @@
 import { symlinkSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { beforeAll } from 'vitest'
-import { pause, systemClock, type Clock } from '../../src/util/clock.js'
-import type { Engine } from '../../src/engine/engine.js'
-import { connect, ManualClock, type Holdfast } from '../../src/index.js'
-import { PlainLeaseLock } from '../../src/locks/single-lock.js'
-import { startProxy } from '../support/proxy.js'
-import { TrackedPromise } from './concurrency.js'
+import { pause, systemClock, type Clock } from '../../src/util/clock.ts'
+import type { Engine } from '../../src/engine/engine.ts'
+import { connect, ManualClock, type Holdfast } from '../../src/index.ts'
+import { PlainLeaseLock } from '../../src/locks/single-lock.ts'
+import { startProxy } from '../support/proxy.ts'
+import { TrackedPromise } from './concurrency.ts'
 
 /** The default latency of a distant client, in each direction. */
 const ONE_WAY_MS = 10

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { LeaseLostError, type Lease } from '../../src/index.js'
-import { collectEvents, collectWarnings } from './events.js'
-import { eventLoopTurns } from './concurrency.js'
-import { SHORT_LEASE_MS, SHORT_TTL_MS, OTHER_OWNER, valueWhenStolen, type LockHarness } from './harness.js'
-import { stolenEvent } from './event-fields.js'
+import { LeaseLostError, type Lease } from '../../src/index.ts'
+import { collectEvents, collectWarnings } from './events.ts'
+import { eventLoopTurns } from './concurrency.ts'
+import { SHORT_LEASE_MS, SHORT_TTL_MS, OTHER_OWNER, valueWhenStolen, type LockHarness } from './harness.ts'
+import { stolenEvent } from './event-fields.ts'
 
 /** Tests a lease from its grant to its release or loss. */
 export function leases({ harness, kind, newLock }: LockHarness): void {

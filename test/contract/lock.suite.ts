@@ -1,7 +1,7 @@
 import { describe } from 'vitest'
-import { renewedTtl } from './renewed-ttl.suite.js'
-import { commonLockTests } from './common-lock.suite.js'
-import { lockHarness, type Depth, type Harness } from './harness.js'
+import { renewedTtl } from './renewed-ttl.suite.ts'
+import { commonLockTests } from './common-lock.suite.ts'
+import { lockHarness, type Depth, type Harness } from './harness.ts'
 
 /** Declares the contract of the re-entrant lock. */
 export function lockSuite(harness: Harness, depth: Depth = 'complete'): void {

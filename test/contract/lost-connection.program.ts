@@ -1,7 +1,7 @@
 /** A child process of first-connection.suite.ts. The end of its input says that the server has gone. */
 import assert from 'node:assert/strict'
 import { text } from 'node:stream/consumers'
-import { createHoldfast, isHoldfastError } from '../../src/index.js'
+import { createHoldfast, isHoldfastError } from '../../src/index.ts'
 
 await using holdfast = createHoldfast(String(process.argv[2]), {
   commandTimeout: 500,

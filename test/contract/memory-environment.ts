@@ -1,8 +1,8 @@
-import { connect, ManualClock, type HoldfastOptions } from '../../src/index.js'
-import { FREE, type KeyState } from '../../src/engine/model/state.js'
-import { encodeTick } from '../../src/engine/model/tick.js'
-import { sharedStore, type MemoryStore } from '../../src/stores/memory/store.js'
-import { closeAfterTest, TRAITS, type LockKind, type StoredEntry, type Environment } from './harness.js'
+import { connect, ManualClock, type HoldfastOptions } from '../../src/index.ts'
+import { FREE, type KeyState } from '../../src/engine/model/state.ts'
+import { encodeTick } from '../../src/engine/model/tick.ts'
+import { sharedStore, type MemoryStore } from '../../src/stores/memory/store.ts'
+import { closeAfterTest, TRAITS, type LockKind, type StoredEntry, type Environment } from './harness.ts'
 
 const STEP_MS = 10
 /** An upper bound for every wait in these tests. */

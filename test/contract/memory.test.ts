@@ -1,12 +1,12 @@
 import { describe } from 'vitest'
-import { memoryLatencyEnvironment } from './latency-environment.js'
-import { memoryEnvironment } from './memory-environment.js'
-import { OBJECT_NAMES } from './plan.js'
-import { redLockSuite } from './red-lock.suite.js'
-import { redLockMemoryEnvironment } from './red-lock-environment.js'
-import { starvationSuite } from './starvation.suite.js'
-import { SUITES } from './suites.js'
-import { Harness } from './harness.js'
+import { memoryLatencyEnvironment } from './latency-environment.ts'
+import { memoryEnvironment } from './memory-environment.ts'
+import { OBJECT_NAMES } from './plan.ts'
+import { redLockSuite } from './red-lock.suite.ts'
+import { redLockMemoryEnvironment } from './red-lock-environment.ts'
+import { starvationSuite } from './starvation.suite.ts'
+import { SUITES } from './suites.ts'
+import { Harness } from './harness.ts'
 
 describe('on the memory engine', () => {
   const harness = new Harness(() => memoryEnvironment(), { time: 'manual', redis: false })

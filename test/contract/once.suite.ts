@@ -7,12 +7,12 @@ import {
   type JobStatus,
   type OnceOptions,
   type OnceResult,
-} from '../../src/index.js'
-import { pastTick } from '../support/ticks.js'
-import { Gate } from './concurrency.js'
-import { collectEvents } from './events.js'
-import type { Harness } from './harness.js'
-import { engineOf } from './latency-environment.js'
+} from '../../src/index.ts'
+import { pastTick } from '../support/ticks.ts'
+import { Gate } from './concurrency.ts'
+import { collectEvents } from './events.ts'
+import type { Harness } from './harness.ts'
+import { engineOf } from './latency-environment.ts'
 
 const DONE = { ran: false, reason: 'done' }
 const RUNNING = { ran: false, reason: 'running' }

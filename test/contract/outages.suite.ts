@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { collectEvents } from './events.js'
-import { expectAllToReject, Gate } from './concurrency.js'
-import { lockOf, type LockHarness } from './harness.js'
+import { collectEvents } from './events.ts'
+import { expectAllToReject, Gate } from './concurrency.ts'
+import { lockOf, type LockHarness } from './harness.ts'
 
 /** Tests an unresponsive server. Only on Redis. */
 export function outages({ harness, kind, newLock }: LockHarness): void {

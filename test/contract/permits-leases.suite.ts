@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { collectEvents } from './events.js'
-import type { SemaphoreFactory } from './permits.suite.js'
-import { SHORT_TTL_MS, SHORT_LEASE_MS, type Harness } from './harness.js'
+import { collectEvents } from './events.ts'
+import type { SemaphoreFactory } from './permits.suite.ts'
+import { SHORT_TTL_MS, SHORT_LEASE_MS, type Harness } from './harness.ts'
 
 /** Tests how long permits are held and how the holder learns of their loss. */
 export function permitLeases(harness: Harness, semaphore: SemaphoreFactory): void {

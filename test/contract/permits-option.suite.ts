@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import type { PermitLease, PermitSemaphore } from '../../src/index.js'
-import { TrackedPromise } from './concurrency.js'
-import { collectEvents, collectWarnings, untilAsleep } from './events.js'
-import type { Harness } from './harness.js'
-import type { SemaphoreFactory } from './permits.suite.js'
+import type { PermitLease, PermitSemaphore } from '../../src/index.ts'
+import { TrackedPromise } from './concurrency.ts'
+import { collectEvents, collectWarnings, untilAsleep } from './events.ts'
+import type { Harness } from './harness.ts'
+import type { SemaphoreFactory } from './permits.suite.ts'
 
 const LONG_LEASE = { leaseTime: 3_600_000 }
 

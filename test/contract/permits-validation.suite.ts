@@ -1,8 +1,8 @@
 import { inspect } from 'node:util'
 import { describe, expect, test } from 'vitest'
-import type { PermitSemaphore } from '../../src/index.js'
-import type { SemaphoreFactory } from './permits.suite.js'
-import type { Harness } from './harness.js'
+import type { PermitSemaphore } from '../../src/index.ts'
+import type { SemaphoreFactory } from './permits.suite.ts'
+import type { Harness } from './harness.ts'
 
 type InvalidValue = readonly [value: unknown, error: 'TypeError' | 'RangeError']
 

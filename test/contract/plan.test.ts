@@ -1,6 +1,6 @@
 import { describe, expect, it, test } from 'vitest'
-import { CLIENT_NAMES, FURTHER_CLIENTS, OBJECT_NAMES, PLAN, REACH, SAMPLE, TOPOLOGY_NAMES } from './plan.js'
-import { canBeSimulated, depthOf, runOf } from './plan.js'
+import { CLIENT_NAMES, FURTHER_CLIENTS, OBJECT_NAMES, PLAN, REACH, SAMPLE, TOPOLOGY_NAMES } from './plan.ts'
+import { canBeSimulated, depthOf, runOf } from './plan.ts'
 
 /** Every cell of the plan, with its object, client and topology. */
 const cells = OBJECT_NAMES.flatMap((object) =>

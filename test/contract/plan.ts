@@ -2,8 +2,8 @@
  * Assigns a topology to each pair of object and Redis client. `plan.test.ts` checks that every pair is
  * covered.
  */
-import type { Run } from './bindings.js'
-import type { Depth } from './harness.js'
+import type { Run } from './bindings.ts'
+import type { Depth } from './harness.ts'
 
 /** The Redis topologies. `secure` has a restricted user, and on real time also TLS. */
 export const TOPOLOGY_NAMES = ['single', 'replicas', 'sentinel', 'cluster', 'secure'] as const

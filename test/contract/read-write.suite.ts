@@ -1,11 +1,11 @@
 import { describe } from 'vitest'
-import { badOptions } from './bad-options.suite.js'
-import { closingNested } from './closing.suite.js'
-import { readWriteModes } from './read-write-modes.suite.js'
-import { concurrentReaders } from './read-write-readers.suite.js'
-import { outages } from './outages.suite.js'
-import { commonLockTests } from './common-lock.suite.js'
-import { lockHarness, type Depth, type Harness } from './harness.js'
+import { badOptions } from './bad-options.suite.ts'
+import { closingNested } from './closing.suite.ts'
+import { readWriteModes } from './read-write-modes.suite.ts'
+import { concurrentReaders } from './read-write-readers.suite.ts'
+import { outages } from './outages.suite.ts'
+import { commonLockTests } from './common-lock.suite.ts'
+import { lockHarness, type Depth, type Harness } from './harness.ts'
 
 /** Declares the contract of the read/write lock. */
 export function readWriteSuite(harness: Harness, depth: Depth = 'complete'): void {

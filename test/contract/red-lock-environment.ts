@@ -1,13 +1,13 @@
 /** Environments with several independent servers or memory stores, for the red lock tests. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { FREE } from '../../src/engine/model/state.js'
-import { sharedStore } from '../../src/stores/memory/store.js'
-import { connect, createHoldfast, ManualClock, type Holdfast, type HoldfastOptions } from '../../src/index.js'
-import { RespConnection } from '../support/resp-connection.js'
-import type { RedisServer } from '../support/server.js'
-import type { ClientKind } from './clients.js'
-import { pollUntil } from './concurrency.js'
-import { addCleanup } from './harness.js'
+import { FREE } from '../../src/engine/model/state.ts'
+import { sharedStore } from '../../src/stores/memory/store.ts'
+import { connect, createHoldfast, ManualClock, type Holdfast, type HoldfastOptions } from '../../src/index.ts'
+import { RespConnection } from '../support/resp-connection.ts'
+import type { RedisServer } from '../support/server.ts'
+import type { ClientKind } from './clients.ts'
+import { pollUntil } from './concurrency.ts'
+import { addCleanup } from './harness.ts'
 
 /** The hold count of each owner of a lock on one server. */
 export type HoldCounts = Readonly<Record<string, number>>

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import type { RedLockEnvironment } from './red-lock-environment.js'
-import { SHORT_TTL_MS, LONG_MEMBER_TIMEOUT, openForEachTest, OTHER_OWNER } from './harness.js'
+import type { RedLockEnvironment } from './red-lock-environment.ts'
+import { SHORT_TTL_MS, LONG_MEMBER_TIMEOUT, openForEachTest, OTHER_OWNER } from './harness.ts'
 
 const MINORITY = [0, 3]
 const THIRD_SERVER = 4

@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createHoldfast, type Holdfast } from '../../src/index.js'
-import { RespConnection } from '../support/resp-connection.js'
-import type { Value } from '../support/resp.js'
-import type { RedisServer } from '../support/server.js'
-import type { ClientKind, OpenClient } from './clients.js'
-import { pollUntil } from './concurrency.js'
-import type { Deployment } from './topologies.js'
+import { createHoldfast, type Holdfast } from '../../src/index.ts'
+import { RespConnection } from '../support/resp-connection.ts'
+import type { Value } from '../support/resp.ts'
+import type { RedisServer } from '../support/server.ts'
+import type { ClientKind, OpenClient } from './clients.ts'
+import { pollUntil } from './concurrency.ts'
+import type { Deployment } from './topologies.ts'
 import {
   addCleanup,
   closeAfterTest,
@@ -13,7 +13,7 @@ import {
   type RedisAccess,
   type StoredEntry,
   type Environment,
-} from './harness.js'
+} from './harness.ts'
 
 const QUIET_MS = 10
 

@@ -1,11 +1,11 @@
 import { Redis } from 'ioredis'
 import { expect, onTestFinished, test } from 'vitest'
-import { connect } from '../../src/index.js'
-import { startMasters } from '../support/masters.js'
-import { startRedis } from '../support/server.js'
-import { briefSuite } from './brief.suite.js'
-import { startForSuite } from './servers.js'
-import { redLockSmokeTest } from './smoke.suite.js'
+import { connect } from '../../src/index.ts'
+import { startMasters } from '../support/masters.ts'
+import { startRedis } from '../support/server.ts'
+import { briefSuite } from './brief.suite.ts'
+import { startForSuite } from './servers.ts'
+import { redLockSmokeTest } from './smoke.suite.ts'
 
 const server = startForSuite(startRedis)
 

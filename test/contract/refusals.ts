@@ -1,9 +1,9 @@
 /** What every store promises while its server refuses an instance that it has served. */
 import { expect } from 'vitest'
-import type { Holdfast } from '../../src/index.js'
-import { eventually } from '../support/eventually.js'
-import { TrackedPromise } from './concurrency.js'
-import { collectWarnings } from './events.js'
+import type { Holdfast } from '../../src/index.ts'
+import { eventually } from '../support/eventually.ts'
+import { TrackedPromise } from './concurrency.ts'
+import { collectWarnings } from './events.ts'
 
 /** A refusal that a test can start and end. */
 export interface Refusal {

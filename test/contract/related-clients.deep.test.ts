@@ -4,14 +4,14 @@
  * It also runs node-redis 4 from here.
  */
 import { describe } from 'vitest'
-import { IS_NODE_REDIS_4 } from '../support/node-redis-5.js'
-import { CLIENTS, RELATED_CLIENTS } from './clients.js'
-import { REACH, TOPOLOGY_NAMES } from './plan.js'
-import { declareRedisContracts, redisHarness } from './redis-contracts.js'
-import { startForSuite } from './servers.js'
-import { smokeTest } from './smoke.suite.js'
-import { SUITES } from './suites.js'
-import { TOPOLOGIES } from './topologies.js'
+import { IS_NODE_REDIS_4 } from '../support/node-redis-5.ts'
+import { CLIENTS, RELATED_CLIENTS } from './clients.ts'
+import { REACH, TOPOLOGY_NAMES } from './plan.ts'
+import { declareRedisContracts, redisHarness } from './redis-contracts.ts'
+import { startForSuite } from './servers.ts'
+import { smokeTest } from './smoke.suite.ts'
+import { SUITES } from './suites.ts'
+import { TOPOLOGIES } from './topologies.ts'
 
 if (process.env['HOLDFAST_CLIENTS'] === undefined) {
   const deployment = startForSuite(TOPOLOGIES.single)

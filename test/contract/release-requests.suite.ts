@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import { RELEASE_REQUEST_TTL_MS, releaseRequestNameOf } from '../../src/engine/operations/latch.js'
-import type { ExclusiveLock, Lease } from '../../src/index.js'
-import { startWaiting } from './events.js'
-import type { LockHarness } from './harness.js'
+import { RELEASE_REQUEST_TTL_MS, releaseRequestNameOf } from '../../src/engine/operations/latch.ts'
+import type { ExclusiveLock, Lease } from '../../src/index.ts'
+import { startWaiting } from './events.ts'
+import type { LockHarness } from './harness.ts'
 
 const ASKS = { requestRelease: true }
 const LISTENS = { preemptible: true }

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
-import { collectEvents } from './events.js'
-import { SHORT_TTL_MS, type LockHarness } from './harness.js'
+import { collectEvents } from './events.ts'
+import { SHORT_TTL_MS, type LockHarness } from './harness.ts'
 
 /** Tests `{ leaseTime, renew: true }`. */
 export function renewedTtl({ harness, newLock }: LockHarness): void {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { Semaphore, WaitOptions } from '../../src/index.js'
-import type { Harness } from './harness.js'
+import type { Semaphore, WaitOptions } from '../../src/index.ts'
+import type { Harness } from './harness.ts'
 
 const MAX_PERMITS = Number.MAX_SAFE_INTEGER
 const work = (): number => 0

@@ -1,14 +1,14 @@
 /** Starts the servers of a suite, and puts them on the simulated network. */
 import { afterAll, beforeAll, beforeEach } from 'vitest'
-import { currentSimulation, outside } from '../sim/core/simulation.js'
-import { simulateEachTest } from '../sim/each-test.js'
-import { SimulatedPostgres, startPostgresForSimulation } from '../sim/stores/postgres.js'
-import type { SpareBackends } from '../sim/stores/postgres-backend.js'
-import { SimulatedRedis } from '../sim/stores/redis.js'
-import { simulateSqlite } from '../sim/stores/sqlite.js'
-import type { DatabaseServer } from '../support/databases/server.js'
-import { RespConnection } from '../support/resp-connection.js'
-import type { RedisServer } from '../support/server.js'
+import { currentSimulation, outside } from '../sim/core/simulation.ts'
+import { simulateEachTest } from '../sim/each-test.ts'
+import { SimulatedPostgres, startPostgresForSimulation } from '../sim/stores/postgres.ts'
+import type { SpareBackends } from '../sim/stores/postgres-backend.ts'
+import { SimulatedRedis } from '../sim/stores/redis.ts'
+import { simulateSqlite } from '../sim/stores/sqlite.ts'
+import type { DatabaseServer } from '../support/databases/server.ts'
+import { RespConnection } from '../support/resp-connection.ts'
+import type { RedisServer } from '../support/server.ts'
 
 const START_TIMEOUT_MS = 120_000
 

@@ -3,11 +3,11 @@
  * ends and no waiter polls during a test, so a slow machine cannot change the result.
  */
 import { expect, onTestFinished, test } from 'vitest'
-import { createHoldfast, type Holdfast } from '../../src/index.js'
-import { eventually } from '../support/eventually.js'
-import type { OpenClient } from './clients.js'
-import { untilQueueSleeps } from './events.js'
-import { LONG_MEMBER_TIMEOUT } from './harness.js'
+import { createHoldfast, type Holdfast } from '../../src/index.ts'
+import { eventually } from '../support/eventually.ts'
+import type { OpenClient } from './clients.ts'
+import { untilQueueSleeps } from './events.ts'
+import { LONG_MEMBER_TIMEOUT } from './harness.ts'
 
 const OPTIONS = { commandTimeout: 20_000, replication: { timeout: 10_000 } }
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { constantBackoff, exponentialBackoff, type BackoffPolicy } from '../../src/index.js'
-import { collectEvents, untilAsleep } from './events.js'
-import { eventLoopTurns, TrackedPromise } from './concurrency.js'
-import { commonLockTests } from './common-lock.suite.js'
-import { lockHarness, type Depth, type Harness } from './harness.js'
+import { constantBackoff, exponentialBackoff, type BackoffPolicy } from '../../src/index.ts'
+import { collectEvents, untilAsleep } from './events.ts'
+import { eventLoopTurns, TrackedPromise } from './concurrency.ts'
+import { commonLockTests } from './common-lock.suite.ts'
+import { lockHarness, type Depth, type Harness } from './harness.ts'
 
 /** Declares the contract of the spin lock: the common lock tests without pub/sub, plus backoff. */
 export function spinSuite(harness: Harness, depth: Depth = 'complete'): void {

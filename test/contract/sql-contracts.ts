@@ -1,11 +1,11 @@
 /** Runs the contract suites on a SQL database. */
 import { createPool } from 'mysql2'
 import pg from 'pg'
-import { IS_FULL_MATRIX } from '../support/matrix.js'
-import { OBJECT_NAMES, type ObjectName } from './plan.js'
-import { sqlEnvironment, type SqlDeployment } from './sql-environment.js'
-import { SUITES } from './suites.js'
-import { Harness, type Depth } from './harness.js'
+import { IS_FULL_MATRIX } from '../support/matrix.ts'
+import { OBJECT_NAMES, type ObjectName } from './plan.ts'
+import { sqlEnvironment, type SqlDeployment } from './sql-environment.ts'
+import { SUITES } from './suites.ts'
+import { Harness, type Depth } from './harness.ts'
 
 /** Creates a client library's pool. Holdfast reads only its connection settings. */
 export type OpenPool = (url: string) => { readonly pool: object; readonly end: () => unknown }

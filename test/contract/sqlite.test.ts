@@ -1,6 +1,6 @@
-import { TempLockFile } from '../stores/sql/sqlite/lock-file.js'
-import { briefSuite } from './brief.suite.js'
-import { openForEachTest } from './harness.js'
+import { TempLockFile } from '../stores/sql/sqlite/lock-file.ts'
+import { briefSuite } from './brief.suite.ts'
+import { openForEachTest } from './harness.ts'
 
 const file = openForEachTest(() => Promise.resolve(new TempLockFile()))
 

@@ -1,9 +1,9 @@
 /** Tests a waiting leader candidate whose connection is down for longer than `unavailableAfter`. */
 import { expect, onTestFinished, test } from 'vitest'
-import { connect } from '../../src/index.js'
-import { eventually } from '../support/eventually.js'
-import { startProxy } from '../support/proxy.js'
-import { TrackedPromise } from './concurrency.js'
+import { connect } from '../../src/index.ts'
+import { eventually } from '../support/eventually.ts'
+import { startProxy } from '../support/proxy.ts'
+import { TrackedPromise } from './concurrency.ts'
 
 interface Server {
   readonly port: number

@@ -6,9 +6,9 @@
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { describe, expect, test } from 'vitest'
-import { newDelivery, type Topic } from '../../src/engine/engine.js'
-import type { AcquireWaitEvent, Holdfast, WaitOptions } from '../../src/index.js'
-import { engineOf, type DistantClient, type LatencyEnvironment } from './latency-environment.js'
+import { newDelivery, type Topic } from '../../src/engine/engine.ts'
+import type { AcquireWaitEvent, Holdfast, WaitOptions } from '../../src/index.ts'
+import { engineOf, type DistantClient, type LatencyEnvironment } from './latency-environment.ts'
 
 const HOLD_MS = 100
 /** The guaranteed bound of one second, plus an allowance for a busy machine. */

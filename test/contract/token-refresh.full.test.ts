@@ -6,9 +6,9 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
-import { startRedis } from '../support/server.js'
-import { Gate } from './concurrency.js'
-import { TS_LOADER } from '../support/ts-loader.js'
+import { startRedis } from '../support/server.ts'
+import { Gate } from './concurrency.ts'
+import { TS_LOADER } from '../support/ts-loader.ts'
 
 const program = fileURLToPath(new URL('token-refresh.program.ts', import.meta.url))
 

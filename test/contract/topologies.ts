@@ -1,12 +1,12 @@
 /** The Redis topologies for the contract tests. None of them fails over or reshards during a test. */
-import { slotOf } from '../../src/stores/redis/clients/slot.js'
-import { makeCertificates, type Access } from '../support/access.js'
-import { startCluster } from '../support/cluster.js'
-import { startReplicas } from '../support/replicas.js'
-import { PRIMARY_NAME, startSentinelGroup } from '../support/sentinel.js'
-import { startRedis, type RedisServer } from '../support/server.js'
-import type { TopologyName } from './plan.js'
-import type { RedisServers } from './servers.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.ts'
+import { makeCertificates, type Access } from '../support/access.ts'
+import { startCluster } from '../support/cluster.ts'
+import { startReplicas } from '../support/replicas.ts'
+import { PRIMARY_NAME, startSentinelGroup } from '../support/sentinel.ts'
+import { startRedis, type RedisServer } from '../support/server.ts'
+import type { TopologyName } from './plan.ts'
+import type { RedisServers } from './servers.ts'
 
 /** The address and credentials that a client needs to connect. */
 export type Endpoint =

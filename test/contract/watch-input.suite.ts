@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import type { WatchKeys, WatchOptions } from '../../src/index.js'
-import { collectWarnings } from './events.js'
-import type { Harness } from './harness.js'
+import type { WatchKeys, WatchOptions } from '../../src/index.ts'
+import { collectWarnings } from './events.ts'
+import type { Harness } from './harness.ts'
 
 type InvalidInput = readonly [value: unknown, error: 'TypeError' | 'RangeError', message: string]
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import type { Change, WatchOptions } from '../../src/index.js'
-import { Gate } from './concurrency.js'
-import type { LoggedWatch, WatchFixture } from './watch.suite.js'
-import { SHORT_TTL_MS } from './harness.js'
+import type { Change, WatchOptions } from '../../src/index.ts'
+import { Gate } from './concurrency.ts'
+import type { LoggedWatch, WatchFixture } from './watch.suite.ts'
+import { SHORT_TTL_MS } from './harness.ts'
 
 /** Tests the `under` option, which runs callbacks only in the process that holds a lock. */
 export function watchUnder(fixture: WatchFixture): void {

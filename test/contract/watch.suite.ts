@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import type { Change, Holdfast, Watch, WatchKeys, WatchMode, WatchOptions } from '../../src/index.js'
-import { collectEvents } from './events.js'
-import { Gate } from './concurrency.js'
-import { watchInput } from './watch-input.suite.js'
-import { watchUnder } from './watch-under-lock.suite.js'
-import { SHORT_TTL_MS, addCleanup, type Harness } from './harness.js'
+import type { Change, Holdfast, Watch, WatchKeys, WatchMode, WatchOptions } from '../../src/index.ts'
+import { collectEvents } from './events.ts'
+import { Gate } from './concurrency.ts'
+import { watchInput } from './watch-input.suite.ts'
+import { watchUnder } from './watch-under-lock.suite.ts'
+import { SHORT_TTL_MS, addCleanup, type Harness } from './harness.ts'
 
 /** Records the changes and errors that a watch reports. */
 export class ChangeLog {

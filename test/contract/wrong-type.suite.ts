@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import type { ExclusiveLock } from '../../src/index.js'
-import { lockOf, OTHER_OWNER, TRAITS, type LockKind, type LockHarness } from './harness.js'
+import type { ExclusiveLock } from '../../src/index.ts'
+import { lockOf, OTHER_OWNER, TRAITS, type LockKind, type LockHarness } from './harness.ts'
 
 const calls: readonly (readonly [name: string, call: (lock: ExclusiveLock) => Promise<unknown>])[] = [
   ['acquire', (lock) => lock.acquire()],

@@ -1,11 +1,11 @@
 /** Runs the contract suites on ZooKeeper. */
 import { describe } from 'vitest'
-import { IS_FULL_MATRIX } from '../support/matrix.js'
-import { startZookeeper } from '../support/zookeeper/server.js'
-import type { ObjectName } from './plan.js'
-import { SUITES } from './suites.js'
-import { Harness } from './harness.js'
-import { zookeeperEnvironment } from './zookeeper-environment.js'
+import { IS_FULL_MATRIX } from '../support/matrix.ts'
+import { startZookeeper } from '../support/zookeeper/server.ts'
+import type { ObjectName } from './plan.ts'
+import { SUITES } from './suites.ts'
+import { Harness } from './harness.ts'
+import { zookeeperEnvironment } from './zookeeper-environment.ts'
 
 /** These objects wait in the plain lock's queue, so CI tests only what they store. */
 const BUILT_ON_PLAIN_LOCK: readonly ObjectName[] = ['fenced', 'group']

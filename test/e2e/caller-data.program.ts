@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { subscribe } from 'node:diagnostics_channel'
 import { EventEmitter, once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createHoldfast, type AcquireWaitEvent, type Holdfast } from '../../src/index.js'
+import { createHoldfast, type AcquireWaitEvent, type Holdfast } from '../../src/index.ts'
 
 interface Options {
   readonly signal?: AbortSignal

@@ -6,8 +6,8 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { getHeapSnapshot } from 'node:v8'
-import { connect, ManualClock } from '../../src/index.js'
-import { CALLS, type Call } from '../support/calls.js'
+import { connect, ManualClock } from '../../src/index.ts'
+import { CALLS, type Call } from '../support/calls.ts'
 
 const DAY_MS = 86_400_000
 const clock = new ManualClock(Date.now())

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto'
 import { subscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { createHoldfast, type Holdfast } from '../../src/index.js'
+import { createHoldfast, type Holdfast } from '../../src/index.ts'
 
 const ROUNDS = 60
 const address = String(process.argv[2])

@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { startRedis } from '../support/server.js'
-import { TS_LOADER } from '../support/ts-loader.js'
+import { startRedis } from '../support/server.ts'
+import { TS_LOADER } from '../support/ts-loader.ts'
 
 async function runProgram(name: string, ...addresses: string[]): Promise<unknown> {
   const args = ['--expose-gc', '--import', TS_LOADER, join(import.meta.dirname, name), ...addresses]

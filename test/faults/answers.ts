@@ -10,13 +10,13 @@ import {
   type Holdfast,
   type HoldfastOptions,
   type Lease,
-} from '../../src/index.js'
-import { systemClock } from '../../src/util/clock.js'
-import { Gate } from '../contract/concurrency.js'
-import { engineOf } from '../contract/latency-environment.js'
-import { startForSuite } from '../contract/servers.js'
-import { startProxy } from '../support/proxy.js'
-import { PATIENT } from './databases/races.js'
+} from '../../src/index.ts'
+import { systemClock } from '../../src/util/clock.ts'
+import { Gate } from '../contract/concurrency.ts'
+import { engineOf } from '../contract/latency-environment.ts'
+import { startForSuite } from '../contract/servers.ts'
+import { startProxy } from '../support/proxy.ts'
+import { PATIENT } from './databases/races.ts'
 
 const HOUR_MS = 3_600_000
 

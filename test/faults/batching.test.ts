@@ -1,13 +1,13 @@
 /** Calls made in the same tick are batched. One call's error or abort must not affect the others. */
 import { Redis as Redis5 } from 'ioredis5'
 import { describe, expect, test } from 'vitest'
-import { UnavailableError, type Holdfast, type Lease } from '../../src/index.js'
-import { simulateEachTest } from '../sim/each-test.js'
-import { IOREDIS_6, NODE_REDIS_6, open } from '../stores/redis/clients/variants.js'
-import { eventually } from '../support/eventually.js'
-import { openFixture, type RedisFixture } from './support/fixture.js'
-import { markHandled, OTHER_OWNER, promptly } from './support/helpers.js'
-import { sends, loadScripts } from './support/requests.js'
+import { UnavailableError, type Holdfast, type Lease } from '../../src/index.ts'
+import { simulateEachTest } from '../sim/each-test.ts'
+import { IOREDIS_6, NODE_REDIS_6, open } from '../stores/redis/clients/variants.ts'
+import { eventually } from '../support/eventually.ts'
+import { openFixture, type RedisFixture } from './support/fixture.ts'
+import { markHandled, OTHER_OWNER, promptly } from './support/helpers.ts'
+import { sends, loadScripts } from './support/requests.ts'
 
 simulateEachTest()
 

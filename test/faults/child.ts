@@ -5,8 +5,8 @@ import { existsSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import { eventually } from '../support/eventually.js'
-import { TS_LOADER } from '../support/ts-loader.js'
+import { eventually } from '../support/eventually.ts'
+import { TS_LOADER } from '../support/ts-loader.ts'
 
 /** Generous, because a loaded machine is slow to start a process. */
 const PRINT_TIMEOUT_MS = 40_000

@@ -1,11 +1,11 @@
 /** The count-down latch: waking every waiter, even if the message is missed. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import * as scripts from '../../src/stores/redis/scripts.js'
-import { simulateEachTest } from '../sim/each-test.js'
-import { eventually } from '../support/eventually.js'
-import { openFixture, trackSettled } from './support/fixture.js'
-import { eventsFor, IDLE, untilSubscribed, promptly } from './support/helpers.js'
+import * as scripts from '../../src/stores/redis/scripts.ts'
+import { simulateEachTest } from '../sim/each-test.ts'
+import { eventually } from '../support/eventually.ts'
+import { openFixture, trackSettled } from './support/fixture.ts'
+import { eventsFor, IDLE, untilSubscribed, promptly } from './support/helpers.ts'
 
 simulateEachTest()
 

@@ -1,12 +1,12 @@
 /** Multi-locks and red locks: a failed attempt must leave no member locked. */
 import { describe, expect, test } from 'vitest'
-import { lockAcquire, multiAcquire } from '../../src/stores/redis/scripts.js'
-import { simulateEachTest } from '../sim/each-test.js'
-import { eventually } from '../support/eventually.js'
-import type { Request } from '../support/proxy.js'
-import { openFixture } from './support/fixture.js'
-import { IDLE, OTHER_OWNER, SHORT_LEASE_MS } from './support/helpers.js'
-import { redLockOn, openServers } from './support/servers.js'
+import { lockAcquire, multiAcquire } from '../../src/stores/redis/scripts.ts'
+import { simulateEachTest } from '../sim/each-test.ts'
+import { eventually } from '../support/eventually.ts'
+import type { Request } from '../support/proxy.ts'
+import { openFixture } from './support/fixture.ts'
+import { IDLE, OTHER_OWNER, SHORT_LEASE_MS } from './support/helpers.ts'
+import { redLockOn, openServers } from './support/servers.ts'
 
 simulateEachTest()
 

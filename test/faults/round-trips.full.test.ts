@@ -2,8 +2,8 @@
 import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { ManualClock, type ExclusiveLock, type Holdfast } from '../../src/index.js'
-import { simulateEachTest } from '../sim/each-test.js'
+import { ManualClock, type ExclusiveLock, type Holdfast } from '../../src/index.ts'
+import { simulateEachTest } from '../sim/each-test.ts'
 import {
   IOREDIS_5,
   IOREDIS_6,
@@ -11,10 +11,10 @@ import {
   NODE_REDIS_6,
   open,
   VALKEY_GLIDE_2,
-} from '../stores/redis/clients/variants.js'
-import { eventually } from '../support/eventually.js'
-import { openFixture } from './support/fixture.js'
-import type { Proxy } from '../support/proxy.js'
+} from '../stores/redis/clients/variants.ts'
+import { eventually } from '../support/eventually.ts'
+import { openFixture } from './support/fixture.ts'
+import type { Proxy } from '../support/proxy.ts'
 
 simulateEachTest()
 

@@ -1,10 +1,10 @@
 /** The plain semaphore, whose permits have no owner or lease: wrong counts and missed wake-ups. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { simulateEachTest } from '../sim/each-test.js'
-import { eventually } from '../support/eventually.js'
-import { openFixture } from './support/fixture.js'
-import { eventsFor, markHandled, IDLE, untilSubscribed } from './support/helpers.js'
+import { simulateEachTest } from '../sim/each-test.ts'
+import { eventually } from '../support/eventually.ts'
+import { openFixture } from './support/fixture.ts'
+import { eventsFor, markHandled, IDLE, untilSubscribed } from './support/helpers.ts'
 
 simulateEachTest()
 

@@ -12,12 +12,12 @@ import {
   type AcquireOptions,
   type Holdfast,
   type Lease,
-} from '../../src/index.js'
-import type { Run } from '../contract/bindings.js'
-import { REAL_TIMEOUT_MS } from '../sim/each-test.js'
-import { eventually } from '../support/eventually.js'
-import { startProxy, type Request } from '../support/proxy.js'
-import { PATIENT } from './databases/races.js'
+} from '../../src/index.ts'
+import type { Run } from '../contract/bindings.ts'
+import { REAL_TIMEOUT_MS } from '../sim/each-test.ts'
+import { eventually } from '../support/eventually.ts'
+import { startProxy, type Request } from '../support/proxy.ts'
+import { PATIENT } from './databases/races.ts'
 
 const COMMAND_TIMEOUT_MS = 800
 const DELAY_MS = 1_000

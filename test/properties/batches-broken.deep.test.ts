@@ -1,9 +1,9 @@
 import { describe } from 'vitest'
-import type { ScriptMutation } from './script-mutation.js'
-import { expectDisagreement } from './compare-histories.js'
-import { lockHistories } from './history.js'
-import { testWithHarness } from './harness-fixture.js'
-import { RedisHarness } from './redis-harness.js'
+import type { ScriptMutation } from './script-mutation.ts'
+import { expectDisagreement } from './compare-histories.ts'
+import { lockHistories } from './history.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { RedisHarness } from './redis-harness.ts'
 
 const MUTANTS: readonly (readonly [what: string, ScriptMutation])[] = [
   [

@@ -1,9 +1,9 @@
 /** Operations issued in the same tick share one Redis command, and behave as if they ran in sequence. */
 import { describe } from 'vitest'
-import { expectAgreement } from './compare-histories.js'
-import { lockHistories, mutexHistories } from './history.js'
-import { testWithHarness } from './harness-fixture.js'
-import { RedisHarness } from './redis-harness.js'
+import { expectAgreement } from './compare-histories.ts'
+import { lockHistories, mutexHistories } from './history.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { RedisHarness } from './redis-harness.ts'
 
 describe('batched Lua scripts', () => {
   const test = testWithHarness(() => RedisHarness.open())

@@ -1,7 +1,7 @@
-import { expectAgreement } from './compare-histories.js'
-import { testWithHarness } from './harness-fixture.js'
-import { clockTokenHistories } from './history.js'
-import { RedisHarness, TOKENS } from './redis-harness.js'
+import { expectAgreement } from './compare-histories.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { clockTokenHistories } from './history.ts'
+import { RedisHarness, TOKENS } from './redis-harness.ts'
 
 const harnessTest = testWithHarness(() => RedisHarness.open())
 

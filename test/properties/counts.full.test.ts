@@ -1,14 +1,14 @@
 import { describe } from 'vitest'
-import { expectAgreement } from './compare-histories.js'
+import { expectAgreement } from './compare-histories.ts'
 import {
   semaphoreAndLatchHistories,
   COUNTS,
   latchHistories,
   roundHistories,
   semaphoreHistories,
-} from './count-history.js'
-import { testWithHarness } from './harness-fixture.js'
-import { RedisHarness } from './redis-harness.js'
+} from './count-history.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { RedisHarness } from './redis-harness.ts'
 
 const test = testWithHarness(() => RedisHarness.open())
 

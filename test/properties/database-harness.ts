@@ -1,23 +1,23 @@
 /** Runs a history against both the SQL engine on a real database and the model. */
-import { newDelivery, type WakeNotification } from '../../src/engine/engine.js'
-import { withoutExpired, FREE, type KeyState } from '../../src/engine/model/state.js'
-import { updateAfter } from '../../src/engine/model/waitlist.js'
-import type { EngineDriver } from '../../src/stores/sql/sqlite-driver.js'
-import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
-import { decode, decodeWaitlist, encode } from '../../src/stores/sql/rows/codec.js'
-import { Connections } from '../../src/stores/sql/connections/connections.js'
-import { newVersion, waitlistIdOf, rowIdOf, escapeName } from '../../src/stores/sql/dialects/names.js'
-import { SqlEngine } from '../../src/stores/sql/engine.js'
-import { Heartbeat } from '../../src/stores/sql/notifications/heartbeat.js'
-import { Table } from '../../src/stores/sql/table.js'
-import type { Operation } from '../../src/engine/operations.js'
-import type { OpenPool } from '../contract/sql-contracts.js'
-import type { DatabaseServer } from '../support/databases/server.js'
-import { writeRow } from '../support/databases/write-row.js'
-import type { Action } from './history.js'
-import type { NotificationRecorder } from './notification-recorder.js'
-import { reuseConnection, TimeShift } from './time-shift.js'
-import { errorAsReply, compare } from './script-server.js'
+import { newDelivery, type WakeNotification } from '../../src/engine/engine.ts'
+import { withoutExpired, FREE, type KeyState } from '../../src/engine/model/state.ts'
+import { updateAfter } from '../../src/engine/model/waitlist.ts'
+import type { EngineDriver } from '../../src/stores/sql/sqlite-driver.ts'
+import { sqlDriverOf } from '../../src/stores/sql/clients/detect.ts'
+import { decode, decodeWaitlist, encode } from '../../src/stores/sql/rows/codec.ts'
+import { Connections } from '../../src/stores/sql/connections/connections.ts'
+import { newVersion, waitlistIdOf, rowIdOf, escapeName } from '../../src/stores/sql/dialects/names.ts'
+import { SqlEngine } from '../../src/stores/sql/engine.ts'
+import { Heartbeat } from '../../src/stores/sql/notifications/heartbeat.ts'
+import { Table } from '../../src/stores/sql/table.ts'
+import type { Operation } from '../../src/engine/operations.ts'
+import type { OpenPool } from '../contract/sql-contracts.ts'
+import type { DatabaseServer } from '../support/databases/server.ts'
+import { writeRow } from '../support/databases/write-row.ts'
+import type { Action } from './history.ts'
+import type { NotificationRecorder } from './notification-recorder.ts'
+import { reuseConnection, TimeShift } from './time-shift.ts'
+import { errorAsReply, compare } from './script-server.ts'
 import {
   normalizeReply,
   unrelatedValue,
@@ -26,7 +26,7 @@ import {
   rounded,
   type Keys,
   type StateView,
-} from './redis-harness.js'
+} from './redis-harness.ts'
 
 const TABLE = 'holdfast_locks'
 /** Tolerance for TTLs, in addition to the time that the test has taken. */

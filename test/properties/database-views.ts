@@ -1,12 +1,12 @@
 /** State views for the SQL histories. Absolute timestamps are compared as remaining time. */
-import { NEVER_EXPIRES_MS } from '../../src/engine/model/permits.js'
-import type { KeyState } from '../../src/engine/model/state.js'
-import { COUNTS } from './count-history.js'
-import { FAIR_NAME, FAIR_OWNERS } from './fair-history.js'
-import { roundReplyTimes } from './fair-harness.js'
-import { TIME_UNIT_MS } from './history.js'
-import { NAME as PERMITS_NAME } from './permits-history.js'
-import { LOCKS, type KeyEntry, type StateView } from './redis-harness.js'
+import { NEVER_EXPIRES_MS } from '../../src/engine/model/permits.ts'
+import type { KeyState } from '../../src/engine/model/state.ts'
+import { COUNTS } from './count-history.ts'
+import { FAIR_NAME, FAIR_OWNERS } from './fair-history.ts'
+import { roundReplyTimes } from './fair-harness.ts'
+import { TIME_UNIT_MS } from './history.ts'
+import { NAME as PERMITS_NAME } from './permits-history.ts'
+import { LOCKS, type KeyEntry, type StateView } from './redis-harness.ts'
 
 /** Semaphores and latches. Only the notification type of a message is compared, because the SQL engine has no payloads. */
 export const DATABASE_COUNTS: StateView = { ...COUNTS, topics: notificationsOf(COUNTS) }

@@ -1,9 +1,9 @@
 import { describe } from 'vitest'
-import type { ScriptMutation } from './script-mutation.js'
-import { expectDisagreement } from './compare-histories.js'
-import { fairHistories } from './fair-history.js'
-import { FairHarness } from './fair-harness.js'
-import { testWithHarness } from './harness-fixture.js'
+import type { ScriptMutation } from './script-mutation.ts'
+import { expectDisagreement } from './compare-histories.ts'
+import { fairHistories } from './fair-history.ts'
+import { FairHarness } from './fair-harness.ts'
+import { testWithHarness } from './harness-fixture.ts'
 
 describe('the Lua scripts of the fair lock', () => {
   const harnessTest = testWithHarness(() => FairHarness.open())

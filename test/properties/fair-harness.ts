@@ -1,15 +1,15 @@
 /** Runs a fair lock history against both the Lua scripts on a real server and the model. */
-import { ManualClock } from '../../src/util/clock.js'
-import { newDelivery } from '../../src/engine/engine.js'
-import { MemoryEngine } from '../../src/stores/memory/engine.js'
-import { MemoryStore } from '../../src/stores/memory/store.js'
-import type { FairQueue, KeyState } from '../../src/engine/model/state.js'
-import type { Operation } from '../../src/engine/operations.js'
-import type { ClientAdapter } from '../../src/stores/redis/clients/adapter.js'
-import { RedisEngine } from '../../src/stores/redis/engine.js'
-import type { ScriptMutation } from './script-mutation.js'
-import { FAIR_NAME, FAIR_OWNERS, WALL_CLOCK_START_MS, type FairAction } from './fair-history.js'
-import { TIME_UNIT_MS } from './history.js'
+import { ManualClock } from '../../src/util/clock.ts'
+import { newDelivery } from '../../src/engine/engine.ts'
+import { MemoryEngine } from '../../src/stores/memory/engine.ts'
+import { MemoryStore } from '../../src/stores/memory/store.ts'
+import type { FairQueue, KeyState } from '../../src/engine/model/state.ts'
+import type { Operation } from '../../src/engine/operations.ts'
+import type { ClientAdapter } from '../../src/stores/redis/clients/adapter.ts'
+import { RedisEngine } from '../../src/stores/redis/engine.ts'
+import type { ScriptMutation } from './script-mutation.ts'
+import { FAIR_NAME, FAIR_OWNERS, WALL_CLOCK_START_MS, type FairAction } from './fair-history.ts'
+import { TIME_UNIT_MS } from './history.ts'
 import {
   errorAsReply,
   compare,
@@ -18,8 +18,8 @@ import {
   ScriptServer,
   type KeySnapshot,
   type StepOutcome,
-} from './script-server.js'
-import { batchesOf, decodeValue } from './redis-harness.js'
+} from './script-server.ts'
+import { batchesOf, decodeValue } from './redis-harness.ts'
 
 const QUEUE = `redisson_lock_queue:{${FAIR_NAME}}`
 const DEADLINES = `redisson_lock_timeout:{${FAIR_NAME}}`

@@ -1,9 +1,9 @@
 import { describe } from 'vitest'
-import type { ScriptMutation } from './script-mutation.js'
-import { expectDisagreement } from './compare-histories.js'
-import { fencedHistories, spinHistories } from './history.js'
-import { testWithHarness } from './harness-fixture.js'
-import { LOCKS, RedisHarness, TOKENS } from './redis-harness.js'
+import type { ScriptMutation } from './script-mutation.ts'
+import { expectDisagreement } from './compare-histories.ts'
+import { fencedHistories, spinHistories } from './history.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { LOCKS, RedisHarness, TOKENS } from './redis-harness.ts'
 
 const harnessTest = testWithHarness(() => RedisHarness.open())
 

@@ -1,8 +1,8 @@
 import { describe } from 'vitest'
-import { expectAgreement } from './compare-histories.js'
-import { mixedHistories, mutexHistories } from './history.js'
-import { testWithHarness } from './harness-fixture.js'
-import { RedisHarness } from './redis-harness.js'
+import { expectAgreement } from './compare-histories.ts'
+import { mixedHistories, mutexHistories } from './history.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { RedisHarness } from './redis-harness.ts'
 
 describe('a mutex on Redis matches the model (replies, keys, TTLs, messages) after every step', () => {
   const harnessTest = testWithHarness(() => RedisHarness.open())

@@ -1,8 +1,8 @@
-import type { ScriptMutation } from './script-mutation.js'
-import { expectDisagreement } from './compare-histories.js'
-import { multiHistories } from './history.js'
-import { testWithHarness } from './harness-fixture.js'
-import { RedisHarness } from './redis-harness.js'
+import type { ScriptMutation } from './script-mutation.ts'
+import { expectDisagreement } from './compare-histories.ts'
+import { multiHistories } from './history.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { RedisHarness } from './redis-harness.ts'
 
 const test = testWithHarness(() => RedisHarness.open())
 

@@ -1,7 +1,7 @@
-import { expectAgreement } from './compare-histories.js'
-import { multiHistories } from './history.js'
-import { testWithHarness } from './harness-fixture.js'
-import { RedisHarness } from './redis-harness.js'
+import { expectAgreement } from './compare-histories.ts'
+import { multiHistories } from './history.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { RedisHarness } from './redis-harness.ts'
 
 const test = testWithHarness(() => RedisHarness.open())
 

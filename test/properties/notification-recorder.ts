@@ -1,6 +1,6 @@
 import pg from 'pg'
-import { channelOf } from '../../src/stores/sql/dialects/names.js'
-import type { StateView } from './redis-harness.js'
+import { channelOf } from '../../src/stores/sql/dialects/names.ts'
+import type { StateView } from './redis-harness.ts'
 
 const STEP_END_CHANNEL = 'step_end'
 

@@ -1,9 +1,9 @@
 import { describe } from 'vitest'
-import type { ScriptMutation } from './script-mutation.js'
-import { expectDisagreement } from './compare-histories.js'
-import { testWithHarness } from './harness-fixture.js'
-import { deploymentHistories, permitHistories } from './permits-history.js'
-import { PermitHarness } from './permits-harness.js'
+import type { ScriptMutation } from './script-mutation.ts'
+import { expectDisagreement } from './compare-histories.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { deploymentHistories, permitHistories } from './permits-history.ts'
+import { PermitHarness } from './permits-harness.ts'
 
 /** Bugs to inject, each with a description. */
 const MUTANTS: readonly (readonly [what: string, mutation: ScriptMutation])[] = [

@@ -1,9 +1,9 @@
 import { describe } from 'vitest'
-import type { ScriptMutation } from './script-mutation.js'
-import { expectDisagreement } from './compare-histories.js'
-import { testWithHarness } from './harness-fixture.js'
-import { READ_WRITE as view, readWriteHistories } from './read-write-history.js'
-import { RedisHarness } from './redis-harness.js'
+import type { ScriptMutation } from './script-mutation.ts'
+import { expectDisagreement } from './compare-histories.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { READ_WRITE as view, readWriteHistories } from './read-write-history.ts'
+import { RedisHarness } from './redis-harness.ts'
 
 /** A bug to inject: its description, the script, and the text to replace. */
 type Mutant = readonly [what: string, script: string, from: string, to: string]

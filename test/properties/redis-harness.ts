@@ -1,15 +1,15 @@
 /** Runs a history against both the Lua scripts on a real server and the model. */
 import type { Redis } from 'ioredis'
-import { ManualClock, systemClock } from '../../src/util/clock.js'
-import { newDelivery, type WakeNotification, type Topic } from '../../src/engine/engine.js'
-import { MemoryEngine } from '../../src/stores/memory/engine.js'
-import { MemoryStore } from '../../src/stores/memory/store.js'
-import type { KeyState, Reservation } from '../../src/engine/model/state.js'
-import { encodeTick } from '../../src/engine/model/tick.js'
-import { updateAfter } from '../../src/engine/model/waitlist.js'
-import type { Operation, Replies } from '../../src/engine/operations.js'
-import { RedisEngine } from '../../src/stores/redis/engine.js'
-import type { ScriptMutation } from './script-mutation.js'
+import { ManualClock, systemClock } from '../../src/util/clock.ts'
+import { newDelivery, type WakeNotification, type Topic } from '../../src/engine/engine.ts'
+import { MemoryEngine } from '../../src/stores/memory/engine.ts'
+import { MemoryStore } from '../../src/stores/memory/store.ts'
+import type { KeyState, Reservation } from '../../src/engine/model/state.ts'
+import { encodeTick } from '../../src/engine/model/tick.ts'
+import { updateAfter } from '../../src/engine/model/waitlist.ts'
+import type { Operation, Replies } from '../../src/engine/operations.ts'
+import { RedisEngine } from '../../src/stores/redis/engine.ts'
+import type { ScriptMutation } from './script-mutation.ts'
 import {
   TIME_UNIT_MS,
   TRANSACTION_OWNER,
@@ -17,7 +17,7 @@ import {
   NAMES,
   type Action,
   type UnrelatedValueType,
-} from './history.js'
+} from './history.ts'
 import {
   errorAsReply,
   compare,
@@ -26,7 +26,7 @@ import {
   ScriptServer,
   type KeySnapshot,
   type StepOutcome,
-} from './script-server.js'
+} from './script-server.ts'
 
 /** A key in the form that is compared. A TTL of -1 means none. */
 export interface KeyEntry {

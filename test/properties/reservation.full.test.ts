@@ -1,9 +1,9 @@
 import { describe } from 'vitest'
-import { expectAgreement } from './compare-histories.js'
-import { testWithHarness } from './harness-fixture.js'
-import { PermitHarness } from './permits-harness.js'
-import { RedisHarness } from './redis-harness.js'
-import { RESERVED, reservedPermitHistories } from './reservation-history.js'
+import { expectAgreement } from './compare-histories.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { PermitHarness } from './permits-harness.ts'
+import { RedisHarness } from './redis-harness.ts'
+import { RESERVED, reservedPermitHistories } from './reservation-history.ts'
 
 describe.each(Object.entries(RESERVED))('reservations of %s', (_, { histories, view }) => {
   const harnessTest = testWithHarness(() => RedisHarness.open())

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { ClientAdapter, Script, ScriptCall } from '../../src/stores/redis/clients/adapter.js'
+import type { ClientAdapter, Script, ScriptCall } from '../../src/stores/redis/clients/adapter.ts'
 
 /** A deliberate bug: the text `from` in the named script is replaced with `to`. */
 export interface ScriptMutation {

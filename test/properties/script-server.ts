@@ -2,13 +2,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Redis } from 'ioredis'
 import { expect } from 'vitest'
-import { createAdapter } from '../../src/stores/redis/clients/detect.js'
-import type { ClientAdapter, Script } from '../../src/stores/redis/clients/adapter.js'
-import * as scripts from '../../src/stores/redis/scripts.js'
-import { startRedis, type RedisServer } from '../support/server.js'
-import { withScript, applyMutation, type ScriptMutation } from './script-mutation.js'
-import { TIME_UNIT_MS } from './history.js'
-import { STEP_END_CHANNEL, MessageRecorder } from './message-recorder.js'
+import { createAdapter } from '../../src/stores/redis/clients/detect.ts'
+import type { ClientAdapter, Script } from '../../src/stores/redis/clients/adapter.ts'
+import * as scripts from '../../src/stores/redis/scripts.ts'
+import { startRedis, type RedisServer } from '../support/server.ts'
+import { withScript, applyMutation, type ScriptMutation } from './script-mutation.ts'
+import { TIME_UNIT_MS } from './history.ts'
+import { STEP_END_CHANNEL, MessageRecorder } from './message-recorder.ts'
 
 /** Simulates the passing of time. TTLs are first rounded up to whole time units, to cancel out elapsed real time. */
 export const ADVANCE_TIME_SCRIPT = `

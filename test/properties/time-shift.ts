@@ -1,7 +1,7 @@
 /** Simulates the passing of time for a database and its clients. */
-import { systemClock, type Clock } from '../../src/util/clock.js'
-import type { DialectName, SqlConnection } from '../../src/stores/sql/connections/driver.js'
-import type { EngineDriver } from '../../src/stores/sql/sqlite-driver.js'
+import { systemClock, type Clock } from '../../src/util/clock.ts'
+import type { DialectName, SqlConnection } from '../../src/stores/sql/connections/driver.ts'
+import type { EngineDriver } from '../../src/stores/sql/sqlite-driver.ts'
 
 /**
  * For each dialect: the statement that sets a connection's time offset, and the expression that replaces the current

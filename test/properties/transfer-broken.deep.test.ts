@@ -1,8 +1,8 @@
 import { describe } from 'vitest'
-import { expectDisagreement } from './compare-histories.js'
-import { testWithHarness } from './harness-fixture.js'
-import { transferHistories } from './history.js'
-import { RedisHarness, TOKENS } from './redis-harness.js'
+import { expectDisagreement } from './compare-histories.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { transferHistories } from './history.ts'
+import { RedisHarness, TOKENS } from './redis-harness.ts'
 
 const harnessTest = testWithHarness(() => RedisHarness.open())
 

@@ -1,7 +1,7 @@
-import { expectAgreement } from './compare-histories.js'
-import { testWithHarness } from './harness-fixture.js'
-import { transferHistories } from './history.js'
-import { RedisHarness, TOKENS } from './redis-harness.js'
+import { expectAgreement } from './compare-histories.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { transferHistories } from './history.ts'
+import { RedisHarness, TOKENS } from './redis-harness.ts'
 
 const harnessTest = testWithHarness(() => RedisHarness.open())
 

@@ -1,8 +1,8 @@
 import { describe } from 'vitest'
-import { expectDisagreement } from './compare-histories.js'
-import { testWithHarness } from './harness-fixture.js'
-import { openWaitlistHarness } from './waitlist-harness.js'
-import { WAITLISTED } from './waitlist-history.js'
+import { expectDisagreement } from './compare-histories.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { openWaitlistHarness } from './waitlist-harness.ts'
+import { WAITLISTED } from './waitlist-history.ts'
 
 const MUTANTS: readonly (readonly [
   what: string,

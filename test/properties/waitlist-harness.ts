@@ -1,6 +1,6 @@
-import { NAMES } from './history.js'
-import { RedisHarness } from './redis-harness.js'
-import { termsOf } from './waitlist-history.js'
+import { NAMES } from './history.ts'
+import { RedisHarness } from './redis-harness.ts'
+import { termsOf } from './waitlist-history.ts'
 
 export async function openWaitlistHarness(): Promise<RedisHarness> {
   const harness = await RedisHarness.open()

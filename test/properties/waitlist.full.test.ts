@@ -1,10 +1,10 @@
 /** Compares the Lua scripts of a lock's waitlist with the model. */
 import { describe } from 'vitest'
-import { IS_FULL_MATRIX } from '../support/matrix.js'
-import { expectAgreement } from './compare-histories.js'
-import { testWithHarness } from './harness-fixture.js'
-import { openWaitlistHarness } from './waitlist-harness.js'
-import { WAITLISTED } from './waitlist-history.js'
+import { IS_FULL_MATRIX } from '../support/matrix.ts'
+import { expectAgreement } from './compare-histories.ts'
+import { testWithHarness } from './harness-fixture.ts'
+import { openWaitlistHarness } from './waitlist-harness.ts'
+import { WAITLISTED } from './waitlist-history.ts'
 
 describe('the waitlist on Redis', () => {
   const test = testWithHarness(openWaitlistHarness)

@@ -1,5 +1,5 @@
 import { aroundEach, vi } from 'vitest'
-import { simulate } from './core/simulation.js'
+import { simulate } from './core/simulation.ts'
 
 /** A simulation detects by itself that it is stuck. Real time must not decide its result on a busy machine. */
 export const REAL_TIMEOUT_MS = 300_000

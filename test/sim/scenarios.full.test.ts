@@ -1,9 +1,9 @@
 /** Small scenarios for the faults that the search has found. `npm run simulate -- --help` explains the checks. */
 import { afterAll, describe, expect, test, vi } from 'vitest'
-import { REAL_TIMEOUT_MS } from './each-test.js'
-import { Servers } from './search/deployments.js'
-import { runScenario } from './search/run.js'
-import type { Caller, Scenario } from './search/scenario.js'
+import { REAL_TIMEOUT_MS } from './each-test.ts'
+import { Servers } from './search/deployments.ts'
+import { runScenario } from './search/run.ts'
+import type { Caller, Scenario } from './search/scenario.ts'
 
 vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 

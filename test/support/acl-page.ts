@@ -1,5 +1,5 @@
 /** Parses the ACL rules out of docs/stores/redis-security.md. */
-import { readPage } from './manual.js'
+import { readPage } from './manual.ts'
 
 const block = readPage('docs/stores/redis-security.md').section('ACL rules').block('every user')
 

@@ -1,6 +1,6 @@
 /** Builds the ACL rules of docs/stores/redis-security.md. `test/stores/redis/doctor/acl-rules.test.ts` checks the page against the same table. */
-import type { ObjectKind } from '../../src/engine/facts.js'
-import { ACL_REQUIREMENTS } from '../../src/stores/redis/doctor/requirements.js'
+import type { ObjectKind } from '../../src/engine/facts.ts'
+import { ACL_REQUIREMENTS } from '../../src/stores/redis/doctor/requirements.ts'
 
 /** The commands that every object needs. */
 const BASE = ['evalsha', 'eval', 'publish', 'subscribe', 'unsubscribe', 'ping', 'info', 'wait']

@@ -2,8 +2,8 @@
 import { chownSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { makeCertificates, type Certificates } from './access.js'
-import { SERVER_USER } from './databases/processes.js'
+import { makeCertificates, type Certificates } from './access.ts'
+import { SERVER_USER } from './databases/processes.ts'
 
 /** The query strings with which other tools request TLS. */
 export const TLS_QUERY_STRINGS = [

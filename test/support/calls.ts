@@ -1,5 +1,5 @@
 /** Every public call that reaches a store, for the rules that all of them follow. A new method must be listed to compile. */
-import type * as api from '../../src/index.js'
+import type * as api from '../../src/index.ts'
 
 /** What a call does in the store. One that `releases` reports a failure in its result, and does not reject. */
 type Effect = 'reads' | 'changes' | 'grants' | 'releases'

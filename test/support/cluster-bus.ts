@@ -1,8 +1,8 @@
 /** Relays the messages between the nodes of a Redis Cluster, so that a test can cut one node off from the others. */
 import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { freePort } from './ports.js'
-import type { RedisServer } from './server.js'
+import { freePort } from './ports.ts'
+import type { RedisServer } from './server.ts'
 
 /** Where the header of a bus message has the id of its sender. */
 const SENDER_ID = { start: 40, end: 80 } as const

@@ -1,18 +1,18 @@
 /** Starts a Redis Cluster for tests, using only server commands. */
-import type { ClusterBus } from './cluster-bus.js'
-import { eventually, eventuallySlow } from './eventually.js'
+import type { ClusterBus } from './cluster-bus.ts'
+import { eventually, eventuallySlow } from './eventually.ts'
 import {
   buildTopology,
   NO_FAILOVER_TIMEOUT_MS,
   type ServerGroup,
   type TopologyOptions,
-} from './server-group.js'
-import { Migration } from './migration.js'
-import { freePort } from './ports.js'
-import type { Proxy } from './proxy.js'
-import { killBeforeReplication } from './replicas.js'
-import type { Value } from './resp.js'
-import type { RedisServer } from './server.js'
+} from './server-group.ts'
+import { Migration } from './migration.ts'
+import { freePort } from './ports.ts'
+import type { Proxy } from './proxy.ts'
+import { killBeforeReplication } from './replicas.ts'
+import type { Value } from './resp.ts'
+import type { RedisServer } from './server.ts'
 
 const SLOTS = 16_384
 /** A primary that is unresponsive for this long is considered failed. */

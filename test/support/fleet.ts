@@ -1,13 +1,13 @@
 /** Several instances that wait for one lock on a real server, and the waitlist that the server keeps of them. */
 import { expect } from 'vitest'
-import type { ExclusiveLock } from '../../src/index.js'
-import { waitlistKey } from '../../src/stores/redis/names.js'
-import { waitlistIdOf, rowIdOf } from '../../src/stores/sql/dialects/names.js'
-import { systemClock, type Clock } from '../../src/util/clock.js'
-import { CriticalSection } from '../faults/databases/critical-section.js'
-import type { SqlConnection } from '../faults/databases/fixture.js'
-import { eventually } from './eventually.js'
-import type { RedisServer } from './server.js'
+import type { ExclusiveLock } from '../../src/index.ts'
+import { waitlistKey } from '../../src/stores/redis/names.ts'
+import { waitlistIdOf, rowIdOf } from '../../src/stores/sql/dialects/names.ts'
+import { systemClock, type Clock } from '../../src/util/clock.ts'
+import { CriticalSection } from '../faults/databases/critical-section.ts'
+import type { SqlConnection } from '../faults/databases/fixture.ts'
+import { eventually } from './eventually.ts'
+import type { RedisServer } from './server.ts'
 
 const SLOWDOWN = 4
 const PATIENT = { waitTime: 120_000, leaseTime: 600_000 }

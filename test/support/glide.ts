@@ -1,7 +1,7 @@
 /** Re-exports valkey-glide for tests, with logging disabled and its socket file removed on exit. */
-import './require-glide.js'
+import './require-glide.ts'
 import * as glide from '@valkey/valkey-glide'
-import { removeGlideSocket } from './glide-socket.js'
+import { removeGlideSocket } from './glide-socket.ts'
 
 export { Decoder, GlideClient, GlideClusterClient, ProtocolVersion } from '@valkey/valkey-glide'
 

@@ -1,14 +1,14 @@
 /**
  * A memory engine that lets a test observe and intercept every operation, and a runtime fixture built on it.
  */
-import { MemoryEngine } from '../../src/stores/memory/engine.js'
-import { MemoryStore } from '../../src/stores/memory/store.js'
-import { EngineError, type Delivery } from '../../src/engine/engine.js'
-import type { Operation, ReplyOf } from '../../src/engine/operations.js'
-import { Runtime } from '../../src/lease/runtime.js'
-import { PlainLeaseLock } from '../../src/locks/single-lock.js'
-import { ManualClock } from '../../src/util/clock.js'
-import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.ts'
+import { MemoryStore } from '../../src/stores/memory/store.ts'
+import { EngineError, type Delivery } from '../../src/engine/engine.ts'
+import type { Operation, ReplyOf } from '../../src/engine/operations.ts'
+import { Runtime } from '../../src/lease/runtime.ts'
+import { PlainLeaseLock } from '../../src/locks/single-lock.ts'
+import { ManualClock } from '../../src/util/clock.ts'
+import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.ts'
 
 /** Decides the outcome of an operation. Calling `run` executes it on the memory store. */
 export type Interceptor = (

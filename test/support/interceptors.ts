@@ -1,8 +1,8 @@
 /** Interceptors and queries for tests that disturb single operations of an `InterceptingEngine`. */
-import { newDelivery } from '../../src/engine/engine.js'
-import type { Operation } from '../../src/engine/operations.js'
-import type { ManualClock } from '../../src/util/clock.js'
-import type { InterceptingEngine, Interceptor } from './intercepting-engine.js'
+import { newDelivery } from '../../src/engine/engine.ts'
+import type { Operation } from '../../src/engine/operations.ts'
+import type { ManualClock } from '../../src/util/clock.ts'
+import type { InterceptingEngine, Interceptor } from './intercepting-engine.ts'
 
 type OperationName = Operation['op']
 

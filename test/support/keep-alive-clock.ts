@@ -1,4 +1,4 @@
-import { ManualClock, type Timer } from '../../src/util/clock.js'
+import { ManualClock, type Timer } from '../../src/util/clock.ts'
 
 /** A manual clock that knows which of its pending timers would keep the process alive. */
 export class KeepAliveClock extends ManualClock {

@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { test } from 'vitest'
-import { connect } from '../../src/index.js'
-import { TS_LOADER } from './ts-loader.js'
+import { connect } from '../../src/index.ts'
+import { TS_LOADER } from './ts-loader.ts'
 
 const program = fileURLToPath(new URL('lifetime.program.ts', import.meta.url))
 

@@ -1,7 +1,7 @@
 /** Independent Redis servers, as a RedLock requires. */
-import { buildTopology, type ServerGroup, type TopologyOptions } from './server-group.js'
-import type { Proxy } from './proxy.js'
-import type { RedisServer } from './server.js'
+import { buildTopology, type ServerGroup, type TopologyOptions } from './server-group.ts'
+import type { Proxy } from './proxy.ts'
+import type { RedisServer } from './server.ts'
 
 export interface MastersOptions extends TopologyOptions {
   /** Defaults to 5. */

@@ -1,5 +1,5 @@
 /** Migrates a cluster slot between primaries, one step at a time. */
-import type { RedisServer } from './server.js'
+import type { RedisServer } from './server.ts'
 
 interface Move {
   readonly slot: number

@@ -1,7 +1,7 @@
 /** Hands out free loopback ports, such that no two test processes get the same one. */
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:net'
-import { outside } from '../sim/core/simulation.js'
+import { outside } from '../sim/core/simulation.ts'
 
 // Stay below the ephemeral port range. Otherwise an outgoing connection could take the port of a restarting
 // server, or a reconnecting client could connect to itself.

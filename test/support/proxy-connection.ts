@@ -1,8 +1,8 @@
 /** One client connection of the proxy, with its upstream connection to the server. */
 import type { Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { delayOf, passGates, takeDrop, type Reply, type Request, type Rules } from './proxy-rules.js'
-import { Splitter, type Frame } from './resp.js'
+import { delayOf, passGates, takeDrop, type Reply, type Request, type Rules } from './proxy-rules.ts'
+import { Splitter, type Frame } from './resp.ts'
 
 export interface ConnectionConfig {
   readonly id: number

@@ -1,6 +1,6 @@
 /** The fault rules of a proxy: matchers, gates, delays and drops. */
-import { eventually } from './eventually.js'
-import type { Value } from './resp.js'
+import { eventually } from './eventually.ts'
+import type { Value } from './resp.ts'
 
 /** One complete command from a client. */
 export interface Request {

@@ -1,13 +1,13 @@
 /** A fault-injecting TCP proxy that parses Redis commands and replies. */
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { RespConnection } from './resp-connection.js'
-import { freePort } from './ports.js'
-import { Connection } from './proxy-connection.js'
-import { Gate, Rules, toPredicate, toReplyPredicate } from './proxy-rules.js'
-import type { Match, Reply, ReplyMatch, Request } from './proxy-rules.js'
-import type { Value } from './resp.js'
+import { RespConnection } from './resp-connection.ts'
+import { freePort } from './ports.ts'
+import { Connection } from './proxy-connection.ts'
+import { Gate, Rules, toPredicate, toReplyPredicate } from './proxy-rules.ts'
+import type { Match, Reply, ReplyMatch, Request } from './proxy-rules.ts'
+import type { Value } from './resp.ts'
 
-export type { Gate, Match, Reply, ReplyMatch, Request } from './proxy-rules.js'
+export type { Gate, Match, Reply, ReplyMatch, Request } from './proxy-rules.ts'
 
 export interface ProxyOptions {
   /** The port of the upstream server. */

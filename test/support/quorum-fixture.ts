@@ -1,10 +1,10 @@
 /** A quorum lock over three intercepting engines. */
-import { ManualClock } from '../../src/util/clock.js'
-import { MemoryStore } from '../../src/stores/memory/store.js'
-import { Runtime } from '../../src/lease/runtime.js'
-import { createQuorumLock, RedLockImpl } from '../../src/locks/red-lock.js'
-import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
-import { InterceptingEngine, type Interceptor } from './intercepting-engine.js'
+import { ManualClock } from '../../src/util/clock.ts'
+import { MemoryStore } from '../../src/stores/memory/store.ts'
+import { Runtime } from '../../src/lease/runtime.ts'
+import { createQuorumLock, RedLockImpl } from '../../src/locks/red-lock.ts'
+import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.ts'
+import { InterceptingEngine, type Interceptor } from './intercepting-engine.ts'
 
 /** The result of {@link quorumFixture}. */
 export interface QuorumFixture {

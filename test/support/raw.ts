@@ -1,9 +1,9 @@
 /** A raw connection for inspecting a server's state and recording its pub/sub messages. */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { eventually } from './eventually.js'
-import { RespConnection } from './resp-connection.js'
-import { encode, Splitter, type Value } from './resp.js'
+import { eventually } from './eventually.ts'
+import { RespConnection } from './resp-connection.ts'
+import { encode, Splitter, type Value } from './resp.ts'
 
 /** A published message. */
 export interface Message {

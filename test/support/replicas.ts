@@ -1,9 +1,9 @@
 /** A Redis primary with replicas and no automatic failover. */
-import { eventually } from './eventually.js'
-import { buildTopology, type ServerGroup, type TopologyOptions } from './server-group.js'
-import { RespConnection } from './resp-connection.js'
-import type { Proxy } from './proxy.js'
-import type { RedisServer } from './server.js'
+import { eventually } from './eventually.ts'
+import { buildTopology, type ServerGroup, type TopologyOptions } from './server-group.ts'
+import { RespConnection } from './resp-connection.ts'
+import type { Proxy } from './proxy.ts'
+import type { RedisServer } from './server.ts'
 
 const CONFIRM_MS = 10_000
 /** Starts the initial sync of a replica immediately. */

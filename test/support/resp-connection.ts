@@ -5,8 +5,8 @@
 import { connect, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect as connectTls } from 'node:tls'
-import type { Access } from './access.js'
-import { encode, Splitter, type Value } from './resp.js'
+import type { Access } from './access.ts'
+import { encode, Splitter, type Value } from './resp.ts'
 
 const LOADING_TRIES = 200
 const LOADING_PAUSE_MS = 50

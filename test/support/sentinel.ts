@@ -1,14 +1,14 @@
 /** A primary with two replicas, monitored by three Sentinels. */
-import { eventually, eventuallySlow } from './eventually.js'
+import { eventually, eventuallySlow } from './eventually.ts'
 import {
   buildTopology,
   NO_FAILOVER_TIMEOUT_MS,
   type ServerGroup,
   type TopologyOptions,
-} from './server-group.js'
-import type { Proxy } from './proxy.js'
-import { killBeforeReplication, waitForReplicas, startPrimaryWithReplicas } from './replicas.js'
-import type { RedisServer } from './server.js'
+} from './server-group.ts'
+import type { Proxy } from './proxy.ts'
+import { killBeforeReplication, waitForReplicas, startPrimaryWithReplicas } from './replicas.ts'
+import type { RedisServer } from './server.ts'
 
 /** The master name under which the Sentinels monitor the primary. */
 export const PRIMARY_NAME = 'orders'

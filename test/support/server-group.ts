@@ -1,7 +1,7 @@
 /** Starts and tracks the servers of a topology, optionally with a proxy in front of each. */
-import type { Access } from './access.js'
-import { startProxy, type Proxy } from './proxy.js'
-import { startRedis, type RedisOptions, type RedisServer } from './server.js'
+import type { Access } from './access.ts'
+import { startProxy, type Proxy } from './proxy.ts'
+import { startRedis, type RedisOptions, type RedisServer } from './server.ts'
 
 /** Options shared by all topologies. */
 export interface TopologyOptions extends Pick<RedisOptions, 'server' | 'args'> {

@@ -3,7 +3,7 @@ import { connect, type AddressInfo } from 'node:net'
 import { pipeline } from 'node:stream'
 import { createServer } from 'node:tls'
 import { onTestFinished } from 'vitest'
-import type { Certificates } from './access.js'
+import type { Certificates } from './access.ts'
 
 /**
  * Puts a TLS gateway in front of an unencrypted server until the test ends, and returns its port. Like an ingress, it

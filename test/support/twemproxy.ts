@@ -4,10 +4,10 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ensureTwemproxy } from '../../tools/servers/twemproxy.mjs'
-import { eventually } from './eventually.js'
-import { RespConnection } from './resp-connection.js'
-import { freePort } from './ports.js'
-import { startRedis, type RedisServer } from './server.js'
+import { eventually } from './eventually.ts'
+import { RespConnection } from './resp-connection.ts'
+import { freePort } from './ports.ts'
+import { startRedis, type RedisServer } from './server.ts'
 
 export interface Twemproxy extends AsyncDisposable {
   readonly port: number

@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { TempFolder } from '../../safety/runner/temp-folder.js'
+import { TempFolder } from '../../safety/runner/temp-folder.ts'
 
 function copyRepository(): TempFolder {
   const copy = new TempFolder('holdfast-clone-')

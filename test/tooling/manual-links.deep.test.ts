@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
-import { TempFolder } from '../../safety/runner/temp-folder.js'
+import { TempFolder } from '../../safety/runner/temp-folder.ts'
 
 const CHECKER = 'tools/check/manual.mjs'
 const TARGETS = ['page.md#a-heading', 'page.md#explicit', 'page.md#missing', 'missing.md']

@@ -4,8 +4,8 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { expect, it, onTestFinished } from 'vitest'
-import { TempFolder } from '../../safety/runner/temp-folder.js'
-import { TS_LOADER } from '../support/ts-loader.js'
+import { TempFolder } from '../../safety/runner/temp-folder.ts'
+import { TS_LOADER } from '../support/ts-loader.ts'
 
 const PORTS_EACH = 120
 

@@ -1,8 +1,8 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { eventually } from '../support/eventually.js'
-import { RespConnection } from '../support/resp-connection.js'
-import { startProxy, type Proxy } from '../support/proxy.js'
-import { startRedis, type RedisServer } from '../support/server.js'
+import { eventually } from '../support/eventually.ts'
+import { RespConnection } from '../support/resp-connection.ts'
+import { startProxy, type Proxy } from '../support/proxy.ts'
+import { startRedis, type RedisServer } from '../support/server.ts'
 
 let server: RedisServer
 let proxy: Proxy

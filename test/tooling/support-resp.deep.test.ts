@@ -1,6 +1,6 @@
 /** The RESP parser of the test support code. Fault injection between client and server depends on it. */
 import { expect, test } from 'vitest'
-import { Splitter, type Value } from '../support/resp.js'
+import { Splitter, type Value } from '../support/resp.ts'
 
 const STREAM = Buffer.from(
   '+OK\r\n*3\r\n$2\r\nü\r\n*1\r\n:1\r\n$-1\r\n%1\r\n+a\r\n#t\r\n|1\r\n+ttl\r\n:5\r\n$1\r\nb\r\n*-1\r\n*0\r\n-ERR no\r\nPING\r\n',

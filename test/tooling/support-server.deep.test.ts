@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { afterEach, describe, expect, it } from 'vitest'
-import { RespConnection } from '../support/resp-connection.js'
-import { startRedis, type RedisServer } from '../support/server.js'
+import { RespConnection } from '../support/resp-connection.ts'
+import { startRedis, type RedisServer } from '../support/server.ts'
 
 const servers: RedisServer[] = []
 

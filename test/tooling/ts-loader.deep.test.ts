@@ -3,8 +3,8 @@ import { mkdirSync, realpathSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, it } from 'vitest'
-import { TempFolder } from '../../safety/runner/temp-folder.js'
-import { TS_LOADER } from '../support/ts-loader.js'
+import { TempFolder } from '../../safety/runner/temp-folder.ts'
+import { TS_LOADER } from '../support/ts-loader.ts'
 
 it('runs the current sources of a program, each with its own import.meta.url', () => {
   using folder = new TempFolder('holdfast-loader-')

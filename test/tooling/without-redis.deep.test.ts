@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { expectCounts, expectTurns, SHORT } from '../e2e/demo/assertions.js'
-import { workerPids } from '../e2e/demo/run-demo.js'
+import { expectCounts, expectTurns, SHORT } from '../e2e/demo/assertions.ts'
+import { workerPids } from '../e2e/demo/run-demo.ts'
 
 function run(args: readonly string[], more: NodeJS.ProcessEnv = {}) {
   const env = { PATH: process.env['PATH'], HOLDFAST_MISSING: 'redis-server', ...more }

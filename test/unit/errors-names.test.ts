@@ -2,7 +2,7 @@
 import { buildSync } from 'esbuild'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import * as errors from '../../src/errors.js'
+import * as errors from '../../src/errors.ts'
 
 const classes = Object.keys(errors).filter((name) => !name.endsWith('HoldfastError'))
 

@@ -10,7 +10,7 @@ import {
   type AnyHoldfastError,
   type HoldfastErrorCode,
   type LossReason,
-} from '../../src/index.js'
+} from '../../src/index.ts'
 
 test('isHoldfastError() narrows an error to the class with the given code', () => {
   const error: unknown = new WaitTimeoutError('job', 100, {

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { connect, createHoldfast, type Holdfast } from '../../src/index.js'
+import { connect, createHoldfast, type Holdfast } from '../../src/index.ts'
 
 type Call = readonly [
   target: (holdfast: Holdfast) => object | Promise<object>,

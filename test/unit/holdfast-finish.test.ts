@@ -2,8 +2,8 @@
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { ClosedError, connect, ManualClock, type Holdfast } from '../../src/index.js'
-import { Gate, TrackedPromise } from '../contract/concurrency.js'
+import { ClosedError, connect, ManualClock, type Holdfast } from '../../src/index.ts'
+import { Gate, TrackedPromise } from '../contract/concurrency.ts'
 
 const HOURLY = { every: 3_600_000, attempts: 2 }
 let clock: ManualClock

@@ -2,7 +2,7 @@
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { createHoldfast, type Holdfast, type HoldfastOptions } from '../../src/index.js'
+import { createHoldfast, type Holdfast, type HoldfastOptions } from '../../src/index.ts'
 
 const REDIS = 'redis://127.0.0.1:1'
 const CLUSTER = 'redis+cluster://127.0.0.1:1'

@@ -1,7 +1,7 @@
 /** What `console.log` shows. */
 import { inspect } from 'node:util'
 import { expect, it, vi } from 'vitest'
-import { connect, createHoldfast, ManualClock } from '../../src/index.js'
+import { connect, createHoldfast, ManualClock } from '../../src/index.ts'
 
 it('an instance and its objects print as one line, without the password', async () => {
   await using holdfast = createHoldfast('redis://:secret@127.0.0.1:1')

@@ -1,8 +1,8 @@
 /** Errors and warnings shorten the input that they quote, wherever it is given. */
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { connect, createHoldfast, ManualClock } from '../../src/index.js'
-import { issueTicket } from '../../src/lease/targets/ticket.js'
-import { abbreviate } from '../../src/util/abbreviate.js'
+import { connect, createHoldfast, ManualClock } from '../../src/index.ts'
+import { issueTicket } from '../../src/lease/targets/ticket.ts'
+import { abbreviate } from '../../src/util/abbreviate.ts'
 
 const LONG = 'x'.repeat(10_000)
 const TEXTS = [LONG, `${LONG}\ud800`, `${LONG}\r`, `${LONG}[`, `${LONG}*`, `${LONG}://host`, `memory:${LONG}`]

@@ -1,5 +1,5 @@
 import { beforeEach } from 'vitest'
-import { ON_REAL_TIME } from '../../test/sim/each-test.js'
+import { ON_REAL_TIME } from '../../test/sim/each-test.ts'
 
 // Test files share a worker, so each would otherwise report the coverage of all earlier files again.
 const coverage = globalThis.__stryker__?.mutantCoverage

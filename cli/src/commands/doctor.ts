@@ -1,9 +1,9 @@
 import { describeAddress, Holdfast, type DoctorOptions, type DoctorReport } from 'holdfast'
-import { withInspection } from '../connection.js'
-import { EXIT_CODES, Exit } from '../exit.js'
-import { print } from '../output/print.js'
-import { formatJson, escapeLines } from '../output/text.js'
-import type { OutputOptions } from './inspect.js'
+import { withInspection } from '../connection.ts'
+import { EXIT_CODES, Exit } from '../exit.ts'
+import { print } from '../output/print.ts'
+import { formatJson, escapeLines } from '../output/text.ts'
+import type { OutputOptions } from './inspect.ts'
 
 /** The options of `holdfast doctor`. */
 export interface DoctorCommandOptions extends OutputOptions, Pick<DoctorOptions, 'objects' | 'name'> {}

@@ -1,20 +1,20 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { UnavailableError, type Leader, type Term } from 'holdfast'
-import { withConnection, type StoreOptions } from '../connection.js'
-import { EXIT_CODES } from '../exit.js'
-import { interruptible, unlessAborted } from '../interruptible.js'
-import { log } from '../output/print.js'
-import { quoted } from '../output/text.js'
-import { reportDelays } from '../output/warnings.js'
-import { ParentWatch } from '../running/nesting.js'
+import { withConnection, type StoreOptions } from '../connection.ts'
+import { EXIT_CODES } from '../exit.ts'
+import { interruptible, unlessAborted } from '../interruptible.ts'
+import { log } from '../output/print.ts'
+import { quoted } from '../output/text.ts'
+import { reportDelays } from '../output/warnings.ts'
+import { ParentWatch } from '../running/nesting.ts'
 import {
   supervise,
   wasAskedToEnd,
   type SupervisedCommand,
   type CommandOutcome,
-} from '../running/supervise.js'
-import { isHeldByOwners } from './holders.js'
-import { exitCodeOf, prepareCommand, type HolderOptions, type CommandArgv } from './wrapped-command.js'
+} from '../running/supervise.ts'
+import { isHeldByOwners } from './holders.ts'
+import { exitCodeOf, prepareCommand, type HolderOptions, type CommandArgv } from './wrapped-command.ts'
 
 const REFUSAL_RETRY_DELAY_MS = 1_000
 /** The default of the library's `longWait`, after which it reports the failures that it retries itself. */

@@ -1,13 +1,13 @@
 import { createInterface } from 'node:readline/promises'
 import type { Holdfast, LockInUse } from 'holdfast'
-import { withInspection } from '../connection.js'
-import { EXIT_CODES, Exit } from '../exit.js'
-import { findLock, lockNamed, notHeldError } from '../find-lock.js'
-import { formatElapsed, describeProcess } from '../output/locks.js'
-import { print, log } from '../output/print.js'
-import { withScanNotice } from '../output/scan-notice.js'
-import { formatJson, quoted } from '../output/text.js'
-import type { OutputOptions } from './inspect.js'
+import { withInspection } from '../connection.ts'
+import { EXIT_CODES, Exit } from '../exit.ts'
+import { findLock, lockNamed, notHeldError } from '../find-lock.ts'
+import { formatElapsed, describeProcess } from '../output/locks.ts'
+import { print, log } from '../output/print.ts'
+import { withScanNotice } from '../output/scan-notice.ts'
+import { formatJson, quoted } from '../output/text.ts'
+import type { OutputOptions } from './inspect.ts'
 
 interface FreeOptions extends OutputOptions {
   readonly yes?: true

@@ -4,10 +4,10 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Holder, Holdfast } from 'holdfast'
-import { lockNamed } from '../find-lock.js'
-import { describeProcess } from '../output/locks.js'
-import { quoted } from '../output/text.js'
-import { selectLock, type LockKindOptions } from './lock-options.js'
+import { lockNamed } from '../find-lock.ts'
+import { describeProcess } from '../output/locks.ts'
+import { quoted } from '../output/text.ts'
+import { selectLock, type LockKindOptions } from './lock-options.ts'
 
 /**
  * The time limit for finding permit holders. Scanning a large Redis is slow, and the result is only used in a

@@ -1,6 +1,6 @@
 import type { Holdfast, LockInUse } from 'holdfast'
-import { withInspection, type StoreOptions } from '../connection.js'
-import { listLocks, findLock, notHeldError } from '../find-lock.js'
+import { withInspection, type StoreOptions } from '../connection.ts'
+import { listLocks, findLock, notHeldError } from '../find-lock.ts'
 import {
   acquiredAs,
   LOCK_HEADINGS,
@@ -8,11 +8,11 @@ import {
   formatElapsed,
   terminalRow,
   describeProcess,
-} from '../output/locks.js'
-import { logIfInteractive, print } from '../output/print.js'
-import { withScanNotice } from '../output/scan-notice.js'
-import { printRows, formatTable } from '../output/table.js'
-import { formatJson, quoted, formatDuration, escapeUnprintable } from '../output/text.js'
+} from '../output/locks.ts'
+import { logIfInteractive, print } from '../output/print.ts'
+import { withScanNotice } from '../output/scan-notice.ts'
+import { printRows, formatTable } from '../output/table.ts'
+import { formatJson, quoted, formatDuration, escapeUnprintable } from '../output/text.ts'
 
 /** The options of every command that prints a result. */
 export interface OutputOptions extends StoreOptions {

@@ -1,13 +1,13 @@
 import type { Holdfast, JobStatus } from 'holdfast'
-import { withInspection } from '../connection.js'
-import { EXIT_CODES, Exit } from '../exit.js'
-import { jobNamed } from '../find-lock.js'
-import { describeProcess } from '../output/locks.js'
-import { log, logIfInteractive, print } from '../output/print.js'
-import { withScanNotice } from '../output/scan-notice.js'
-import { formatTable, printRows } from '../output/table.js'
-import { formatDuration, formatJson, quoted } from '../output/text.js'
-import type { OutputOptions } from './inspect.js'
+import { withInspection } from '../connection.ts'
+import { EXIT_CODES, Exit } from '../exit.ts'
+import { jobNamed } from '../find-lock.ts'
+import { describeProcess } from '../output/locks.ts'
+import { log, logIfInteractive, print } from '../output/print.ts'
+import { withScanNotice } from '../output/scan-notice.ts'
+import { formatTable, printRows } from '../output/table.ts'
+import { formatDuration, formatJson, quoted } from '../output/text.ts'
+import type { OutputOptions } from './inspect.ts'
 
 interface JobsOptions extends OutputOptions {
   /** In seconds. */

@@ -1,10 +1,10 @@
 import { isHoldfastError } from 'holdfast'
-import { withConnection, withInspection } from '../connection.js'
-import { EXIT_CODES, Exit } from '../exit.js'
-import { interruptible } from '../interruptible.js'
-import { isInteractive, logIfInteractive, print } from '../output/print.js'
-import { formatJson, quoted } from '../output/text.js'
-import type { OutputOptions } from './inspect.js'
+import { withConnection, withInspection } from '../connection.ts'
+import { EXIT_CODES, Exit } from '../exit.ts'
+import { interruptible } from '../interruptible.ts'
+import { isInteractive, logIfInteractive, print } from '../output/print.ts'
+import { formatJson, quoted } from '../output/text.ts'
+import type { OutputOptions } from './inspect.ts'
 
 /** Creates a latch. @throws Exit if it is already set */
 export async function setLatch(

@@ -1,23 +1,23 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describeAddress, WaitTimeoutError, WrongTypeError, type Holdfast } from 'holdfast'
-import { withConnection, type StoreOptions } from '../connection.js'
-import { EXIT_CODES, Exit } from '../exit.js'
-import { interruptible, unlessAborted } from '../interruptible.js'
-import { isInteractive, log } from '../output/print.js'
-import { quoted } from '../output/text.js'
-import { enclosingOwners, ParentWatch } from '../running/nesting.js'
-import { monotonicMs } from '../running/protocol.js'
-import { findStartError } from '../running/startable.js'
+import { withConnection, type StoreOptions } from '../connection.ts'
+import { EXIT_CODES, Exit } from '../exit.ts'
+import { interruptible, unlessAborted } from '../interruptible.ts'
+import { isInteractive, log } from '../output/print.ts'
+import { quoted } from '../output/text.ts'
+import { enclosingOwners, ParentWatch } from '../running/nesting.ts'
+import { monotonicMs } from '../running/protocol.ts'
+import { findStartError } from '../running/startable.ts'
 import {
   supervise,
   wasAskedToEnd,
   type CommandOutcome,
   type SupervisedCommand,
-} from '../running/supervise.js'
-import { adviseOnLockKind, describeHolders, isHeldByOwners } from './holders.js'
-import { acquireSelected, type Grant, type LockKindOptions } from './lock-options.js'
-import { runTick, type TickOptions } from './run-tick.js'
-import { exitCodeOf, prepareCommand, type HolderOptions, type CommandArgv } from './wrapped-command.js'
+} from '../running/supervise.ts'
+import { adviseOnLockKind, describeHolders, isHeldByOwners } from './holders.ts'
+import { acquireSelected, type Grant, type LockKindOptions } from './lock-options.ts'
+import { runTick, type TickOptions } from './run-tick.ts'
+import { exitCodeOf, prepareCommand, type HolderOptions, type CommandArgv } from './wrapped-command.ts'
 
 /** The options of `holdfast run`. Durations are in seconds. */
 export interface RunOptions extends StoreOptions, LockKindOptions, HolderOptions, TickOptions {

@@ -1,8 +1,8 @@
 import type { PermitSemaphore, TotalSource } from 'holdfast'
-import { withConnection, withInspection } from '../connection.js'
-import { print } from '../output/print.js'
-import { formatJson } from '../output/text.js'
-import type { OutputOptions } from './inspect.js'
+import { withConnection, withInspection } from '../connection.ts'
+import { print } from '../output/print.ts'
+import { formatJson } from '../output/text.ts'
+import type { OutputOptions } from './inspect.ts'
 
 /** Prints the available and total permits. */
 export async function showSemaphore(name: string, options: OutputOptions): Promise<void> {

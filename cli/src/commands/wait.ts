@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { UnavailableError } from 'holdfast'
-import { withInspection } from '../connection.js'
-import { EXIT_CODES, Exit } from '../exit.js'
-import { findLock } from '../find-lock.js'
-import { interruptible } from '../interruptible.js'
-import { Poller } from '../poller.js'
-import { print } from '../output/print.js'
-import { withScanNotice } from '../output/scan-notice.js'
-import { formatJson, quoted } from '../output/text.js'
-import type { OutputOptions } from './inspect.js'
+import { withInspection } from '../connection.ts'
+import { EXIT_CODES, Exit } from '../exit.ts'
+import { findLock } from '../find-lock.ts'
+import { interruptible } from '../interruptible.ts'
+import { Poller } from '../poller.ts'
+import { print } from '../output/print.ts'
+import { withScanNotice } from '../output/scan-notice.ts'
+import { formatJson, quoted } from '../output/text.ts'
+import type { OutputOptions } from './inspect.ts'
 
 const MIN_POLL_MS = 100
 const MAX_POLL_MS = 2_000

@@ -1,12 +1,12 @@
 /** Validation and exit codes for the command that `run` or `elect` starts. */
 import type { HoldfastOptions } from 'holdfast'
-import { holderNameOf } from '../connection.js'
-import { codeOfSignal, EXIT_CODES, Exit } from '../exit.js'
-import { log } from '../output/print.js'
-import { quoted } from '../output/text.js'
-import { checkEncoding } from '../running/encoding.js'
-import type { SupervisedCommand, CommandOutcome } from '../running/supervise.js'
-import { parseLeaseTimes, type LeaseFlags } from './lock-options.js'
+import { holderNameOf } from '../connection.ts'
+import { codeOfSignal, EXIT_CODES, Exit } from '../exit.ts'
+import { log } from '../output/print.ts'
+import { quoted } from '../output/text.ts'
+import { checkEncoding } from '../running/encoding.ts'
+import type { SupervisedCommand, CommandOutcome } from '../running/supervise.ts'
+import { parseLeaseTimes, type LeaseFlags } from './lock-options.ts'
 
 /** A command's file and arguments. */
 export type CommandArgv = readonly [file: string, ...args: string[]]

@@ -1,8 +1,8 @@
 /** Splits the command line of `run` and `elect` into holdfast's arguments and the command to start. */
 import type { Command, Option } from 'commander'
-import type { CommandArgv } from '../commands/wrapped-command.js'
-import { EXIT_CODES, Exit } from '../exit.js'
-import { withoutPassword } from '../output/text.js'
+import type { CommandArgv } from '../commands/wrapped-command.ts'
+import { EXIT_CODES, Exit } from '../exit.ts'
+import { withoutPassword } from '../output/text.ts'
 
 const USAGE_EXAMPLE = 'as in: holdfast run nightly -- ./report.sh'
 

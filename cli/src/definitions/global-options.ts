@@ -5,11 +5,11 @@ import {
   cleanTable,
   missingAddress,
   prefixFlagWarning,
-} from '../env-files.js'
-import { EXIT_CODES, Exit } from '../exit.js'
-import { log } from '../output/print.js'
-import { escapeLines } from '../output/text.js'
-import { readUrlFile } from '../url-file.js'
+} from '../env-files.ts'
+import { EXIT_CODES, Exit } from '../exit.ts'
+import { log } from '../output/print.ts'
+import { escapeLines } from '../output/text.ts'
+import { readUrlFile } from '../url-file.ts'
 
 const TOKEN_SOURCES = ['counter', 'clock']
 const ACKS_KEYWORDS = ['any', 'majority', 'all']

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { EXIT_CODES } from '../exit.js'
-import { parseSeconds } from './values.js'
+import { EXIT_CODES } from '../exit.ts'
+import { parseSeconds } from './values.ts'
 
 /** The example and exit codes that are appended to a command's help. */
 interface Help {

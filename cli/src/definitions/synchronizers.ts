@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { addSimpleCommand, withHelp, withWait } from './simple-command.js'
-import { integerParser, parseSeconds } from './values.js'
+import { addSimpleCommand, withHelp, withWait } from './simple-command.ts'
+import { integerParser, parseSeconds } from './values.ts'
 
 const SUCCESS_EXIT = { 0: 'success' }
 
@@ -21,7 +21,7 @@ export function addLatch(holdfast: Command): void {
     exits: { ...SUCCESS_EXIT, 1: 'the latch is already set' },
   })
   setCommand.action(async (name: string, count: number) => {
-    const { setLatch } = await import('../commands/latch.js')
+    const { setLatch } = await import('../commands/latch.ts')
     await setLatch(name, count, setCommand.optsWithGlobals<Parameters<typeof setLatch>[2]>())
   })
   addSimpleCommand(latch, {
@@ -29,7 +29,7 @@ export function addLatch(holdfast: Command): void {
     description: 'count down by one and print the new count',
     example: 'latch down parts',
     exits: SUCCESS_EXIT,
-    load: async () => (await import('../commands/latch.js')).countDown,
+    load: async () => (await import('../commands/latch.ts')).countDown,
   })
   withWait(
     addSimpleCommand(latch, {
@@ -37,7 +37,7 @@ export function addLatch(holdfast: Command): void {
       description: 'wait until the count is zero',
       example: 'latch wait parts -w 5m',
       exits: { 0: 'the count is zero, or the latch does not exist', 1: '-w or the latch expired first' },
-      load: async () => (await import('../commands/latch.js')).waitForLatch,
+      load: async () => (await import('../commands/latch.ts')).waitForLatch,
     }),
   )
   addSimpleCommand(latch, {
@@ -45,14 +45,14 @@ export function addLatch(holdfast: Command): void {
     description: 'print the count',
     example: 'latch show parts',
     exits: SUCCESS_EXIT,
-    load: async () => (await import('../commands/latch.js')).showLatch,
+    load: async () => (await import('../commands/latch.ts')).showLatch,
   })
   addSimpleCommand(latch, {
     usage: 'delete <name>',
     description: 'delete a latch, which releases its waiters',
     example: 'latch delete parts',
     exits: { ...SUCCESS_EXIT, 1: 'the latch does not exist' },
-    load: async () => (await import('../commands/latch.js')).deleteLatch,
+    load: async () => (await import('../commands/latch.ts')).deleteLatch,
   })
 }
 
@@ -66,14 +66,14 @@ export function addSemaphore(holdfast: Command): void {
     description: 'print the permits, and what decides their total',
     example: 'semaphore show uploads',
     exits: SUCCESS_EXIT,
-    load: async () => (await import('../commands/semaphore.js')).showSemaphore,
+    load: async () => (await import('../commands/semaphore.ts')).showSemaphore,
   })
   const setCommand = semaphore
     .command('set <name>')
     .description('override --permits; held permits stay valid')
     .argument('<permits>', '', integerParser(0))
   withHelp(setCommand, help).action(async (name: string, permits: number) => {
-    const { setSemaphore } = await import('../commands/semaphore.js')
+    const { setSemaphore } = await import('../commands/semaphore.ts')
     await setSemaphore(name, permits, setCommand.optsWithGlobals<Parameters<typeof setSemaphore>[2]>())
   })
   addSimpleCommand(semaphore, {
@@ -81,6 +81,6 @@ export function addSemaphore(holdfast: Command): void {
     description: 'let the total follow --permits again',
     example: 'semaphore reset uploads',
     exits: SUCCESS_EXIT,
-    load: async () => (await import('../commands/semaphore.js')).resetSemaphore,
+    load: async () => (await import('../commands/semaphore.ts')).resetSemaphore,
   })
 }

@@ -1,5 +1,5 @@
 import type { Holder, JobStatus, LockInUse, Waiter } from 'holdfast'
-import { formatDuration } from './text.js'
+import { formatDuration } from './text.ts'
 
 /** The column headings for the table of locks whose rows `terminalRow` builds. */
 export const LOCK_HEADINGS = ['NAME', 'TYPE', 'HELD BY', 'FOR', 'TTL', 'WAITING']

@@ -1,4 +1,4 @@
-import { escapeLines } from './text.js'
+import { escapeLines } from './text.ts'
 
 /** Whether stderr is a terminal, as opposed to a log file or cron's mail. */
 export function isInteractive(): boolean {

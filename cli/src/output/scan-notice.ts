@@ -1,4 +1,4 @@
-import { logIfInteractive } from './print.js'
+import { logIfInteractive } from './print.ts'
 
 const NOTICE_DELAY_MS = 2_000
 

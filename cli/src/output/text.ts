@@ -1,4 +1,4 @@
-import { abbreviate } from '../../../src/util/abbreviate.js'
+import { abbreviate } from '../../../src/util/abbreviate.ts'
 
 /** Characters that control a terminal or hide text: control codes, bidi marks, invisible characters and lone surrogates. */
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/gu

@@ -1,5 +1,5 @@
 import { setImmediate as afterPendingEvents, setTimeout as sleep } from 'node:timers/promises'
-import { monotonicMs } from './protocol.js'
+import { monotonicMs } from './protocol.ts'
 
 /**
  * A program that signals every process does so one process at a time. This is how long to wait for the signal

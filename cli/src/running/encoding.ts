@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
-import { EXIT_CODES, Exit } from '../exit.js'
-import { quoted, withoutPassword } from '../output/text.js'
+import { EXIT_CODES, Exit } from '../exit.ts'
+import { quoted, withoutPassword } from '../output/text.ts'
 
 /** What Node substitutes for bytes that are not UTF-8. */
 const REPLACEMENT_CHARACTER = '\uFFFD'

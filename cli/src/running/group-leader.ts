@@ -4,9 +4,9 @@
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { waitForExitCode } from '../exit.js'
-import { FORWARDED_SIGNALS, type CommandSpec, type LeaderMessage } from './protocol.js'
-import { extraStdio } from './stdio.js'
+import { waitForExitCode } from '../exit.ts'
+import { FORWARDED_SIGNALS, type CommandSpec, type LeaderMessage } from './protocol.ts'
+import { extraStdio } from './stdio.ts'
 
 /** Ignores errors, because the supervisor deals with the guardian's death. */
 function notifyGuardian(message: LeaderMessage): void {

@@ -1,8 +1,8 @@
 import { fork, type ChildProcess } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { inheritedDescriptors } from './descriptors.js'
-import { stdioWithIpc } from './stdio.js'
-import { isInForeground } from './terminal.js'
+import { inheritedDescriptors } from './descriptors.ts'
+import { stdioWithIpc } from './stdio.ts'
+import { isInForeground } from './terminal.ts'
 
 let preforkedGuardian: ChildProcess | undefined
 

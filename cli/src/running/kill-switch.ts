@@ -1,6 +1,6 @@
 import { spawn, type ChildProcessByStdio } from 'node:child_process'
 import type { Writable } from 'node:stream'
-import { FORWARDED_SIGNALS } from './protocol.js'
+import { FORWARDED_SIGNALS } from './protocol.ts'
 
 /**
  * The script of the helper shell. It reads lines of process group ids from stdin and remembers the latest

@@ -1,8 +1,8 @@
 /** Detects a deadlock in which a nested `holdfast` waits for a lock that an enclosing `holdfast` holds. */
-import { Exit } from '../exit.js'
-import { log } from '../output/print.js'
-import { quoted } from '../output/text.js'
-import { filterAlive, isAwaitedBy } from './processes.js'
+import { Exit } from '../exit.ts'
+import { log } from '../output/print.ts'
+import { quoted } from '../output/text.ts'
+import { filterAlive, isAwaitedBy } from './processes.ts'
 
 const RECHECK_INTERVAL_MS = 1_000
 /** Precedes an id in `HOLDFAST_OWNERS` if that `holdfast` is not known to wait for the command. */

@@ -2,8 +2,8 @@
 import { spawnSync } from 'node:child_process'
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { join } from 'node:path'
-import { EXIT_CODES, Exit } from '../exit.js'
-import { findExecutables } from './process-group.js'
+import { EXIT_CODES, Exit } from '../exit.ts'
+import { findExecutables } from './process-group.ts'
 
 /** What may come before the program of a shell line: variables other than PATH, and `exec` without options. */
 const LINE_PREFIX = /^\s*(?:(?!PATH=)\w+=[\w./:-]*[ \t]+)*(?:exec[ \t]+(?=[\w./]))?/

@@ -1,11 +1,11 @@
 /** The coordinator's admin client for a Redis server. It bypasses the proxies and reconnects after a restart. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { RespConnection } from '../../../test/support/resp-connection.js'
-import type { Value } from '../../../test/support/resp.js'
-import type { Holder, RemainingKey } from '../../history/events.js'
-import { now } from '../../history/journal.js'
-import type { ConnectionType, AdminClient } from '../topology.js'
-import type { LockSpec } from '../../workloads/lock-specs.js'
+import { RespConnection } from '../../../test/support/resp-connection.ts'
+import type { Value } from '../../../test/support/resp.ts'
+import type { Holder, RemainingKey } from '../../history/events.ts'
+import { now } from '../../history/journal.ts'
+import type { ConnectionType, AdminClient } from '../topology.ts'
+import type { LockSpec } from '../../workloads/lock-specs.ts'
 
 /** A Lua function that returns the unexpired permit IDs, both hex-encoded and raw. */
 const PERMIT_IDS_LUA = `

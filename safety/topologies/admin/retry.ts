@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { now } from '../../history/journal.js'
+import { now } from '../../history/journal.ts'
 
 const RETRY_DELAY_MS = 50
 

@@ -1,27 +1,27 @@
 /** The coordinator's admin client for a SQL database. It has its own connection and bypasses the proxies. */
-import { systemClock } from '../../../src/util/clock.js'
-import { newDelivery } from '../../../src/engine/engine.js'
-import { withoutExpired, withoutValue, ttlOf, type KeyState } from '../../../src/engine/model/state.js'
-import type { EngineDriver } from '../../../src/stores/sql/sqlite-driver.js'
-import { decode, encode } from '../../../src/stores/sql/rows/codec.js'
-import { Connections } from '../../../src/stores/sql/connections/connections.js'
-import type { Dialect, Query, RowId } from '../../../src/stores/sql/dialects/dialect.js'
-import { mysqlDialect } from '../../../src/stores/sql/dialects/mysql.js'
+import { systemClock } from '../../../src/util/clock.ts'
+import { newDelivery } from '../../../src/engine/engine.ts'
+import { withoutExpired, withoutValue, ttlOf, type KeyState } from '../../../src/engine/model/state.ts'
+import type { EngineDriver } from '../../../src/stores/sql/sqlite-driver.ts'
+import { decode, encode } from '../../../src/stores/sql/rows/codec.ts'
+import { Connections } from '../../../src/stores/sql/connections/connections.ts'
+import type { Dialect, Query, RowId } from '../../../src/stores/sql/dialects/dialect.ts'
+import { mysqlDialect } from '../../../src/stores/sql/dialects/mysql.ts'
 import {
   unescapeName,
   newVersion,
   reservationIdOf,
   rowIdOf,
   escapeName,
-} from '../../../src/stores/sql/dialects/names.js'
-import { postgresDialect } from '../../../src/stores/sql/dialects/postgres.js'
-import { Table } from '../../../src/stores/sql/table.js'
-import { writeRow } from '../../../test/support/databases/write-row.js'
-import type { LockState } from './redis.js'
-import type { Holder, RemainingKey } from '../../history/events.js'
-import { retryFor } from './retry.js'
-import type { ConnectionType, AdminClient } from '../topology.js'
-import type { LockSpec } from '../../workloads/lock-specs.js'
+} from '../../../src/stores/sql/dialects/names.ts'
+import { postgresDialect } from '../../../src/stores/sql/dialects/postgres.ts'
+import { Table } from '../../../src/stores/sql/table.ts'
+import { writeRow } from '../../../test/support/databases/write-row.ts'
+import type { LockState } from './redis.ts'
+import type { Holder, RemainingKey } from '../../history/events.ts'
+import { retryFor } from './retry.ts'
+import type { ConnectionType, AdminClient } from '../topology.ts'
+import type { LockSpec } from '../../workloads/lock-specs.ts'
 
 const retry = retryFor(10_000)
 const SNAPSHOT_TIMEOUT_MS = 1_000

@@ -1,5 +1,5 @@
-import type { ClientProblem, HarmfulClientSetting } from '../../engine/facts.js'
-import { findingFactory, type Finding, type FindingSeverity } from '../finding.js'
+import type { ClientProblem, HarmfulClientSetting } from '../../engine/facts.ts'
+import { findingFactory, type Finding, type FindingSeverity } from '../finding.ts'
 
 const CLIENT_PROBLEMS: Readonly<
   Record<ClientProblem, readonly [FindingSeverity, consequence: string, furtherSteps?: string]>

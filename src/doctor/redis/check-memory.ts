@@ -1,6 +1,6 @@
-import type { InfoFields } from '../../engine/facts.js'
-import type { FindingFactory, Finding } from '../finding.js'
-import { NO_EVICTION_REMEDY } from '../remedies.js'
+import type { InfoFields } from '../../engine/facts.ts'
+import type { FindingFactory, Finding } from '../finding.ts'
+import { NO_EVICTION_REMEDY } from '../remedies.ts'
 
 const NEARLY_FULL_RATIO = 0.9
 

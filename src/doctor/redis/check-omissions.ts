@@ -1,6 +1,6 @@
 /** Reports the facts that a managed service or a proxy leaves out of its replies. The other checks skip them. */
-import type { InfoFields, PrimaryFacts } from '../../engine/facts.js'
-import type { FindingFactory, Finding } from '../finding.js'
+import type { InfoFields, PrimaryFacts } from '../../engine/facts.ts'
+import type { FindingFactory, Finding } from '../finding.ts'
 
 /** For each topic, the fields that its check reads and that Redis itself always reports. */
 type FieldsByTopic = Readonly<Record<string, readonly string[]>>

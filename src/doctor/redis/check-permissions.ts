@@ -1,7 +1,7 @@
 /** Checks for missing permissions and commands. */
-import type { MissingPermissions, PrimaryFacts } from '../../engine/facts.js'
-import type { FindingFactory, Finding } from '../finding.js'
-import { KEEP_ACL_ADVICE } from '../remedies.js'
+import type { MissingPermissions, PrimaryFacts } from '../../engine/facts.ts'
+import type { FindingFactory, Finding } from '../finding.ts'
+import { KEEP_ACL_ADVICE } from '../remedies.ts'
 
 /**
  * Checks the Redis user's ACL permissions. A missing permission is normally a warning. It is an error if the

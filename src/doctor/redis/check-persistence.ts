@@ -1,7 +1,7 @@
 /** Checks whether a Redis server's persistence settings keep locks through a restart. */
-import type { ProbeResult, InfoFields } from '../../engine/facts.js'
-import type { FindingFactory, Finding } from '../finding.js'
-import { configRemedy, ENABLE_AOF_REMEDY } from '../remedies.js'
+import type { ProbeResult, InfoFields } from '../../engine/facts.ts'
+import type { FindingFactory, Finding } from '../finding.ts'
+import { configRemedy, ENABLE_AOF_REMEDY } from '../remedies.ts'
 
 /** A server's persistence state and settings. */
 export interface PersistenceFacts {

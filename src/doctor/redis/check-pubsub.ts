@@ -1,7 +1,7 @@
 /** Checks that release messages reach waiters. */
-import type { RedisFacts, PrimaryFacts } from '../../engine/facts.js'
-import { findingFactory, type FindingFactory, type Finding } from '../finding.js'
-import { configRemedy } from '../remedies.js'
+import type { RedisFacts, PrimaryFacts } from '../../engine/facts.ts'
+import { findingFactory, type FindingFactory, type Finding } from '../finding.ts'
+import { configRemedy } from '../remedies.ts'
 
 /** Checks that the subscriber connection is enabled and can subscribe. */
 export function checkSubscriber({ subscriber }: RedisFacts, subscriberOff: boolean): readonly Finding[] {

@@ -1,6 +1,6 @@
-import type { ClockReading, PrimaryFacts, ReplicaFacts } from '../../engine/facts.js'
-import { formatMs, type FindingFactory, type Finding } from '../finding.js'
-import { ENABLE_AOF_REMEDY, NO_EVICTION_REMEDY } from '../remedies.js'
+import type { ClockReading, PrimaryFacts, ReplicaFacts } from '../../engine/facts.ts'
+import { formatMs, type FindingFactory, type Finding } from '../finding.ts'
+import { ENABLE_AOF_REMEDY, NO_EVICTION_REMEDY } from '../remedies.ts'
 
 /**
  * Compares each replica's clock with the primary's. After a failover, the replica's clock decides when leases

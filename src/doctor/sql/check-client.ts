@@ -1,8 +1,8 @@
 /**
  * Checks the clock offset between the database and this process, and that notifications reach this process.
  */
-import type { DatabaseFacts } from '../../engine/facts.js'
-import { findingFactory, formatMs, type FindingFactory, type Finding, type FindingText } from '../finding.js'
+import type { DatabaseFacts } from '../../engine/facts.ts'
+import { findingFactory, formatMs, type FindingFactory, type Finding, type FindingText } from '../finding.ts'
 
 /** Checks the clock offset between database and client, allowing for measurement error. */
 export function checkDatabaseClock(

@@ -1,10 +1,10 @@
-import type { ProbeResult, DatabaseFacts, SqliteFacts, UnavailableServer } from '../../engine/facts.js'
-import { findingFactory, serverLabel, type FindingFactory, type Finding } from '../finding.js'
-import { checkDatabaseClock, checkNotifications } from './check-client.js'
-import { checkMysql } from './check-mysql.js'
-import { checkPostgres } from './check-postgres.js'
-import { checkSqlite } from './check-sqlite.js'
-import { checkTable, checkOldestTransaction } from './check-table.js'
+import type { ProbeResult, DatabaseFacts, SqliteFacts, UnavailableServer } from '../../engine/facts.ts'
+import { findingFactory, serverLabel, type FindingFactory, type Finding } from '../finding.ts'
+import { checkDatabaseClock, checkNotifications } from './check-client.ts'
+import { checkMysql } from './check-mysql.ts'
+import { checkPostgres } from './check-postgres.ts'
+import { checkSqlite } from './check-sqlite.ts'
+import { checkTable, checkOldestTransaction } from './check-table.ts'
 
 /** The options that affect how a database is checked. */
 export interface DatabaseCheckOptions {

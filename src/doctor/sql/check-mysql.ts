@@ -1,7 +1,7 @@
 /** Checks crash and failover safety on MySQL and MariaDB. */
-import type { DatabaseFacts, InfoFields, ReplicaCounts } from '../../engine/facts.js'
-import type { FindingFactory, Finding } from '../finding.js'
-import { asyncReplicationFinding, noReplicaFinding } from './replica-findings.js'
+import type { DatabaseFacts, InfoFields, ReplicaCounts } from '../../engine/facts.ts'
+import type { FindingFactory, Finding } from '../finding.ts'
+import { asyncReplicationFinding, noReplicaFinding } from './replica-findings.ts'
 
 const READ_ONLY_VARIABLES = ['super_read_only', 'read_only', 'innodb_read_only']
 /**

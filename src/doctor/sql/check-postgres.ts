@@ -1,7 +1,7 @@
 /** Checks crash and failover safety on PostgreSQL. */
-import type { DatabaseFacts, InfoFields, ReplicaCounts } from '../../engine/facts.js'
-import type { FindingFactory, Finding } from '../finding.js'
-import { asyncReplicationFinding, noReplicaFinding } from './replica-findings.js'
+import type { DatabaseFacts, InfoFields, ReplicaCounts } from '../../engine/facts.ts'
+import type { FindingFactory, Finding } from '../finding.ts'
+import { asyncReplicationFinding, noReplicaFinding } from './replica-findings.ts'
 
 /** Checks that a PostgreSQL server accepts writes, and keeps commits through a crash or failover. */
 export function checkPostgres(

@@ -1,6 +1,6 @@
-import type { SqliteFacts } from '../../engine/facts.js'
-import type { Finding, FindingFactory } from '../finding.js'
-import { MOVE_ADVICE } from '../remedies.js'
+import type { SqliteFacts } from '../../engine/facts.ts'
+import type { Finding, FindingFactory } from '../finding.ts'
+import { MOVE_ADVICE } from '../remedies.ts'
 
 /** Writers keep the log near 4 MiB, unless a reader prevents checkpoints. */
 const LARGE_LOG_BYTES = 64 * 1_024 * 1_024

@@ -1,5 +1,5 @@
 /** Failover findings shared by all databases. */
-import type { FindingFactory, Finding } from '../finding.js'
+import type { FindingFactory, Finding } from '../finding.ts'
 
 /** Creates the finding for a server that has no replica to fail over to. */
 export function noReplicaFinding(finding: FindingFactory): Finding {

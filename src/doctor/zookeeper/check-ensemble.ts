@@ -3,10 +3,10 @@ import type {
   EnsembleServer,
   EnsembleSession,
   UnavailableServer,
-} from '../../engine/facts.js'
-import { findingFactory, type FindingFactory, type Finding } from '../finding.js'
-import { checkPath, trialFailureFinding } from './check-path.js'
-import { checkSessionTimeout } from './check-session.js'
+} from '../../engine/facts.ts'
+import { findingFactory, type FindingFactory, type Finding } from '../finding.ts'
+import { checkPath, trialFailureFinding } from './check-path.ts'
+import { checkSessionTimeout } from './check-session.ts'
 
 type Ensemble = ZooKeeperFacts['ensemble']
 

@@ -1,7 +1,7 @@
 /** Checks the existence, permissions and children of the locks' parent node. */
-import type { ProbeResult, RootNodeFacts, TestLockFailure } from '../../engine/facts.js'
-import type { FindingFactory, Finding } from '../finding.js'
-import { MOVE_ADVICE } from '../remedies.js'
+import type { ProbeResult, RootNodeFacts, TestLockFailure } from '../../engine/facts.ts'
+import type { FindingFactory, Finding } from '../finding.ts'
+import { MOVE_ADVICE } from '../remedies.ts'
 
 const MAX_LISTED_NAMES = 5
 const MAX_NAME_LENGTH = 60

@@ -1,6 +1,6 @@
 /** Checks the session timeout, which is how long the servers keep the session of an unresponsive client. */
-import type { EnsembleSession } from '../../engine/facts.js'
-import type { FindingFactory, Finding } from '../finding.js'
+import type { EnsembleSession } from '../../engine/facts.ts'
+import type { FindingFactory, Finding } from '../finding.ts'
 
 /**
  * The shortest safe session timeout, in ticks. Servers report client activity to the leader only every half

@@ -2,9 +2,9 @@
  * The state that the semaphores and the latch share: an integer counter without owners, and an idempotency record for
  * each request that changed it.
  */
-import type { CountReply, AlreadyEndedReply, WrongTypeReply } from '../operations.js'
-import { RequestRecords } from './request-records.js'
-import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.js'
+import type { CountReply, AlreadyEndedReply, WrongTypeReply } from '../operations.ts'
+import { RequestRecords } from './request-records.ts'
+import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.ts'
 
 /** The reply when the name holds another type of object or unrelated data. */
 export const WRONG_TYPE: WrongTypeReply = { outcome: 'wrongType' }

@@ -26,8 +26,8 @@ import type {
   ForceReleaseReply,
   ReleaseRequest,
   ReleaseReply,
-} from '../operations.js'
-import * as lock from './lock.js'
+} from '../operations.ts'
+import * as lock from './lock.ts'
 import {
   withTombstone,
   ttlOf,
@@ -36,7 +36,7 @@ import {
   type FairQueue,
   type KeyState,
   type Transition,
-} from './state.js'
+} from './state.ts'
 
 /**
  * The current time on three clocks. `nowMs` is the clock against which key TTLs expire. `wallMs` is the

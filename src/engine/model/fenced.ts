@@ -21,9 +21,9 @@ import type {
   LockTransfer,
   TokenRequest,
   TransferReply,
-} from '../operations.js'
-import * as lock from './lock.js'
-import { withoutExpired, withoutWake, withTombstone, type KeyState, type Transition } from './state.js'
+} from '../operations.ts'
+import * as lock from './lock.ts'
+import { withoutExpired, withoutWake, withTombstone, type KeyState, type Transition } from './state.ts'
 
 /**
  * A fenced lock's reply without the name of the token counter's key. The model does not know key names, so

@@ -19,8 +19,8 @@ import type {
   LatchDeleteReply,
   LatchSet,
   SetReply,
-} from '../operations.js'
-import type { LatchInspectReply } from '../operations/latch.js'
+} from '../operations.ts'
+import type { LatchInspectReply } from '../operations/latch.ts'
 import {
   countOf,
   withCounter,
@@ -32,7 +32,7 @@ import {
   withRecord,
   recordedResult,
   type RecordedRequest,
-} from './count.js'
+} from './count.ts'
 import {
   withoutExpired,
   withoutValue,
@@ -41,7 +41,7 @@ import {
   type LatchRound,
   type Transition,
   type WakeMessage,
-} from './state.js'
+} from './state.ts'
 
 const LATCH_OPENED_MESSAGE: WakeMessage = { hint: 'one', payload: '0' }
 const LATCH_SET_MESSAGE: WakeMessage = { hint: 'all', payload: '1' }

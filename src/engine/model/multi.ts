@@ -3,9 +3,9 @@
  * [lock.ts](./lock.ts). An acquire changes either all of the locks or none, and reports the first that refuses. A
  * release treats each lock separately.
  */
-import type { MultiAcquire, MultiAcquireReply, MultiRelease, MultiReleaseReply } from '../operations.js'
-import * as lock from './lock.js'
-import type { KeyState, Transition } from './state.js'
+import type { MultiAcquire, MultiAcquireReply, MultiRelease, MultiReleaseReply } from '../operations.ts'
+import * as lock from './lock.ts'
+import type { KeyState, Transition } from './state.ts'
 
 /** The result of an operation on several locks. `states` and `wakes` are in the order of the names. */
 export interface MultiTransition<Reply> {

@@ -11,9 +11,9 @@
  * more permits taken than the others allow, and starve them. So a lower option applies at once, and caps the total for
  * a while. The cap is renewed while callers with that option are being refused.
  */
-import type { PermitsSet, PermitsTotal, TotalSource } from '../operations/permits.js'
-import { countOf } from './count.js'
-import type { AppliedOption, KeyState } from './state.js'
+import type { PermitsSet, PermitsTotal, TotalSource } from '../operations/permits.ts'
+import { countOf } from './count.ts'
+import type { AppliedOption, KeyState } from './state.ts'
 
 /** How long no option raises the total after one has lowered it. */
 const CAP_MS = 60_000

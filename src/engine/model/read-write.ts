@@ -28,8 +28,8 @@ import type {
   ReleaseReply,
   RenewResult,
   WriteAcquire,
-} from '../operations.js'
-import { FREE_LOCK_AVAILABILITY, isBlockedByReservation, RESERVED } from './reservation.js'
+} from '../operations.ts'
+import { FREE_LOCK_AVAILABILITY, isBlockedByReservation, RESERVED } from './reservation.ts'
 import {
   withoutExpired,
   withTombstone,
@@ -42,8 +42,8 @@ import {
   type KeyState,
   type ReadWriteValue,
   type Transition,
-} from './state.js'
-import { isBlockedByWaitlist } from './waitlist.js'
+} from './state.ts'
+import { isBlockedByWaitlist } from './waitlist.ts'
 
 const WRONG_TYPE: WrongTypeReply = { outcome: 'wrongType' }
 const WAKE_ALL = { hint: 'all' } as const

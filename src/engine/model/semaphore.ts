@@ -27,8 +27,8 @@ import type {
   SemaphoreEndReply,
   SemaphoreSet,
   SetReply,
-} from '../operations.js'
-import * as counts from './count.js'
+} from '../operations.ts'
+import * as counts from './count.ts'
 import {
   parseRecordedAmount,
   countOf,
@@ -40,8 +40,8 @@ import {
   isNonString,
   withRecord,
   recordedResult,
-} from './count.js'
-import { isBlockedByReservation, RESERVED } from './reservation.js'
+} from './count.ts'
+import { isBlockedByReservation, RESERVED } from './reservation.ts'
 import {
   withoutExpired,
   withoutValue,
@@ -49,7 +49,7 @@ import {
   type KeyState,
   type Transition,
   type WakeMessage,
-} from './state.js'
+} from './state.ts'
 
 /** Acquires permits, all or none. A duplicate of a granted attempt is granted again without taking more. */
 export function acquire(

@@ -2,9 +2,9 @@
  * The model of the spin lock. Its state and rules are those of the re-entrant lock, except that it never wakes a
  * waiter.
  */
-import type { ForceReleaseRequest, ForceReleaseReply, ReleaseRequest, ReleaseReply } from '../operations.js'
-import * as lock from './lock.js'
-import type { KeyState, Transition } from './state.js'
+import type { ForceReleaseRequest, ForceReleaseReply, ReleaseRequest, ReleaseReply } from '../operations.ts'
+import * as lock from './lock.ts'
+import type { KeyState, Transition } from './state.ts'
 
 /** Releases the owner's hold, whatever its count, without a wake-up. */
 export function release(

@@ -5,8 +5,8 @@
  * - A tick far ahead of the store's clock is refused, because it would suppress every tick before it.
  * - The run record is opaque text, which changes only by compare-and-set.
  */
-import type { RecordReplace, TickClaim, TickRecord, TickReplies } from '../operations.js'
-import { FREE, withoutWake, type KeyState, type Transition } from './state.js'
+import type { RecordReplace, TickClaim, TickRecord, TickReplies } from '../operations.ts'
+import { FREE, withoutWake, type KeyState, type Transition } from './state.ts'
 
 const RECORD_PATTERN = /^(\d{1,16}) (\S+)$/
 

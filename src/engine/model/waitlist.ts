@@ -14,8 +14,8 @@
  * The waitlist is advisory: it can only turn a grant into a refusal, so mutual exclusion never depends on it.
  * [waitlist-place.ts](../../lease/waiting/waitlist-place.ts) follows this rule for the callers of one instance.
  */
-import type { Waitlisted, WaitlistedAcquire, WaitlistUpdate } from '../operations.js'
-import type { KeyState, Waitlist } from './state.js'
+import type { Waitlisted, WaitlistedAcquire, WaitlistUpdate } from '../operations.ts'
+import type { KeyState, Waitlist } from './state.ts'
 
 /** How long a waitlist lasts after its first waiter was heard or asked. Its TTL therefore tells when that was. */
 export const WAITLIST_TTL_MS = 60_000

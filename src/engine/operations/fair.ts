@@ -8,7 +8,7 @@ import type {
   ForceReleaseReply,
   ReleaseRequest,
   ReleaseReply,
-} from './common.js'
+} from './common.ts'
 
 /** Acquires a fair lock for a new owner, or enqueues the owner. Safe to repeat. */
 export interface FairAcquire {

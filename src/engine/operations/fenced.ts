@@ -2,8 +2,8 @@
  * The operations of the fenced lock: a re-entrant lock that issues a higher fencing token with every grant. It uses
  * the `lock.*` operations for everything that involves no token.
  */
-import type { AcquireReply, GrantedReply, HandOffRequest, HandOffReply, Reservable } from './common.js'
-import type { Waitlisted } from './waitlist.js'
+import type { AcquireReply, GrantedReply, HandOffRequest, HandOffReply, Reservable } from './common.ts'
+import type { Waitlisted } from './waitlist.ts'
 
 /** Where tokens come from: the last token plus 1, or the store's time in microseconds if that is higher. */
 export type FencingTokens = 'counter' | 'clock'

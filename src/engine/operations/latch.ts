@@ -1,6 +1,6 @@
 /** The operations of the count-down latch. It is stored as a counter, and is open if the counter is missing or zero. */
-import type { WrongTypeReply } from './common.js'
-import type { AlreadyEndedReply, IdempotentOperation, SetReply } from './semaphore.js'
+import type { WrongTypeReply } from './common.ts'
+import type { AlreadyEndedReply, IdempotentOperation, SetReply } from './semaphore.ts'
 
 /** How long the store keeps the last release request of a lock. */
 export const RELEASE_REQUEST_TTL_MS = 300_000

@@ -10,8 +10,8 @@ import type {
   RenewRequest,
   RenewReply,
   Reservable,
-} from './common.js'
-import type { Waitlisted } from './waitlist.js'
+} from './common.ts'
+import type { Waitlisted } from './waitlist.ts'
 
 /** Acquires a mutex for a new owner. */
 export interface MutexAcquire extends Reservable, Waitlisted {

@@ -14,9 +14,9 @@ import type {
   RenewRequest,
   RenewReply,
   Reservable,
-} from './common.js'
-import type { LowerHoldCountRequest } from './lock.js'
-import type { Waitlisted } from './waitlist.js'
+} from './common.ts'
+import type { LowerHoldCountRequest } from './lock.ts'
+import type { Waitlisted } from './waitlist.ts'
 
 /** Acquires the lock for reading. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface ReadAcquire extends Reservable {

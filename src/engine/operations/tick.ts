@@ -2,7 +2,7 @@
  * The operations on a scheduled job's two records: its last tick and its last run. They never expire, and have names
  * of their own, so that no lock operation of any version touches them.
  */
-import type { GrantedReply, WrongTypeReply } from './common.js'
+import type { GrantedReply, WrongTypeReply } from './common.ts'
 
 /** Returns the name of the tick record of the job whose lock is stored as `lockName`. */
 export function tickNameOf(lockName: string): string {

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../util/clock.js'
+import type { Clock, Timer } from '../../util/clock.ts'
 
 /** A resource, such as a connection, that an {@link IdleTimer} closes when it is not in use. */
 export interface IdleResource {

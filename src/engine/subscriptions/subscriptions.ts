@@ -1,7 +1,7 @@
-import type { Clock, Timer } from '../../util/clock.js'
-import type { WakeNotification, Subscription } from '../engine.js'
-import { IdleTimer } from './idle-timer.js'
-import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from './subscriber-adapter.js'
+import type { Clock, Timer } from '../../util/clock.ts'
+import type { WakeNotification, Subscription } from '../engine.ts'
+import { IdleTimer } from './idle-timer.ts'
+import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from './subscriber-adapter.ts'
 
 /**
  * How long a channel stays subscribed after its last listener has left, so that busy locks do not resubscribe for each

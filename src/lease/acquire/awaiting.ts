@@ -1,5 +1,5 @@
-import type { CallbackEntry } from '../hold/callback-entry.js'
-import { libraryPath } from '../commands/call-sites.js'
+import type { CallbackEntry } from '../hold/callback-entry.ts'
+import { libraryPath } from '../commands/call-sites.ts'
 
 /**
  * Whether a lock's holder awaits the running code. `unseen` means that this is unknown, because async stack

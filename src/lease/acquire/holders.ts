@@ -1,7 +1,7 @@
-import type { WrongTypeReply } from '../../engine/operations.js'
-import { ClosedError, WrongTypeError } from '../../errors.js'
-import type { CallRuntime } from '../commands/call-runtime.js'
-import { typeOf, type Target } from '../targets/target.js'
+import type { WrongTypeReply } from '../../engine/operations.ts'
+import { ClosedError, WrongTypeError } from '../../errors.ts'
+import type { CallRuntime } from '../commands/call-runtime.ts'
+import { typeOf, type Target } from '../targets/target.ts'
 
 /** The current holders of a lock and its remaining TTL. */
 export interface Holders {

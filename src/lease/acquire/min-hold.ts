@@ -1,6 +1,6 @@
-import { ClosedError, LeaseLostError } from '../../errors.js'
-import type { HeldLease } from '../hold/lease.js'
-import type { LockRuntime } from '../waiting/lock-runtime.js'
+import { ClosedError, LeaseLostError } from '../../errors.ts'
+import type { HeldLease } from '../hold/lease.ts'
+import type { LockRuntime } from '../waiting/lock-runtime.ts'
 
 /**
  * Applies `minHold` to a new lease. If the lease ends meanwhile, no caller gets it, so it is released.

@@ -1,12 +1,12 @@
-import { diagnose, events, serialisable, warn } from '../../diagnostics.js'
-import { printable } from '../../identity.js'
-import { isAwaitedByHolder } from './awaiting.js'
-import type { LockCall } from '../waiting/lock-call.js'
-import type { HeldLease } from '../hold/lease.js'
-import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
-import type { LockRuntime } from '../waiting/lock-runtime.js'
-import type { EnclosingLease } from '../hold/scope.js'
-import { addIfNew } from '../../util/objects.js'
+import { diagnose, events, serialisable, warn } from '../../diagnostics.ts'
+import { printable } from '../../identity.ts'
+import { isAwaitedByHolder } from './awaiting.ts'
+import type { LockCall } from '../waiting/lock-call.ts'
+import type { HeldLease } from '../hold/lease.ts'
+import { SITE_NOT_CAPTURED } from '../commands/call-sites.ts'
+import type { LockRuntime } from '../waiting/lock-runtime.ts'
+import type { EnclosingLease } from '../hold/scope.ts'
+import { addIfNew } from '../../util/objects.ts'
 
 /** How long a call may wait for a lease that encloses it before a warning is emitted. */
 const SELF_WAIT_WARNING_DELAY_MS = 1_000

@@ -1,8 +1,8 @@
-import type { Nesting } from '../../options/options.js'
-import type { HeldLease } from '../hold/lease.js'
-import type { LockRuntime } from '../waiting/lock-runtime.js'
-import type { LiveStep } from '../hold/scope.js'
-import { typeOf, type Target } from '../targets/target.js'
+import type { Nesting } from '../../options/options.ts'
+import type { HeldLease } from '../hold/lease.ts'
+import type { LockRuntime } from '../waiting/lock-runtime.ts'
+import type { LiveStep } from '../hold/scope.ts'
+import { typeOf, type Target } from '../targets/target.ts'
 
 /** The properties of a lock that govern nested calls. */
 export interface NestableLock {

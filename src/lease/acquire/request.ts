@@ -1,14 +1,14 @@
 /** What a caller asks for, and how such a request competes for the lock when the fast path does not apply. */
-import type { ResolvedAcquireOptions } from '../../options/options.js'
-import type { Call } from '../commands/call.js'
-import type { HeldLease } from '../hold/lease.js'
-import type { LeasePath, PathStep } from '../hold/scope.js'
-import type { BackoffPolicy } from '../targets/backoff.js'
-import type { Busy, LockCall } from '../waiting/lock-call.js'
-import type { LockRuntime } from '../waiting/lock-runtime.js'
-import type { NestableLock } from './nesting.js'
-import { READ_STRATEGY, strategyFor, waitToRead } from './read-write.js'
-import { attemptOnce, waitInQueue } from './wait.js'
+import type { ResolvedAcquireOptions } from '../../options/options.ts'
+import type { Call } from '../commands/call.ts'
+import type { HeldLease } from '../hold/lease.ts'
+import type { LeasePath, PathStep } from '../hold/scope.ts'
+import type { BackoffPolicy } from '../targets/backoff.ts'
+import type { Busy, LockCall } from '../waiting/lock-call.ts'
+import type { LockRuntime } from '../waiting/lock-runtime.ts'
+import type { NestableLock } from './nesting.ts'
+import { READ_STRATEGY, strategyFor, waitToRead } from './read-write.ts'
+import { attemptOnce, waitInQueue } from './wait.ts'
 
 /** Links the call for one member of a multi-lock or quorum lock to the call for the whole group. */
 export interface SubCall {

@@ -1,12 +1,12 @@
-import { beginWait } from '../commands/call-events.js'
-import { attempt, leaseMsOf } from './attempt.js'
-import { Busy, type LockCall } from '../waiting/lock-call.js'
-import { RetryDelays } from '../commands/retry.js'
-import type { LockQueue } from '../waiting/lock-queue.js'
-import type { HeldLease } from '../hold/lease.js'
-import type { LockRuntime } from '../waiting/lock-runtime.js'
-import { throwIfFinal } from '../waiting/outage.js'
-import { sleep } from '../commands/sleep.js'
+import { beginWait } from '../commands/call-events.ts'
+import { attempt, leaseMsOf } from './attempt.ts'
+import { Busy, type LockCall } from '../waiting/lock-call.ts'
+import { RetryDelays } from '../commands/retry.ts'
+import type { LockQueue } from '../waiting/lock-queue.ts'
+import type { HeldLease } from '../hold/lease.ts'
+import type { LockRuntime } from '../waiting/lock-runtime.ts'
+import { throwIfFinal } from '../waiting/outage.ts'
+import { sleep } from '../commands/sleep.ts'
 
 /**
  * Defines how to try to acquire one kind of lock, and how to update this process's queue of waiters after a

@@ -1,5 +1,5 @@
-import type { Clock } from '../../util/clock.js'
-import { Line } from './line.js'
+import type { Clock } from '../../util/clock.ts'
+import { Line } from './line.ts'
 
 /** Tracks one server's unanswered commands, to distinguish a slow server from one that has stopped responding. */
 export class Backlog {

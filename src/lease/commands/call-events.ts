@@ -2,9 +2,9 @@
  * Publishes the events of a call on the diagnostics channels. A call for one member of a multi-lock or quorum
  * lock is reported as part of the call for the whole group.
  */
-import { diagnose, events, serialisable, type WakeupEvent } from '../../diagnostics.js'
-import type { CallRuntime } from './call-runtime.js'
-import type { Call } from './call.js'
+import { diagnose, events, serialisable, type WakeupEvent } from '../../diagnostics.ts'
+import type { CallRuntime } from './call-runtime.ts'
+import type { Call } from './call.ts'
 
 /** Publishes the `start` event. */
 export function publishStart(runtime: CallRuntime, call: Call): void {

@@ -1,7 +1,7 @@
-import { diagnose, warn } from '../../diagnostics.js'
-import { isError } from '../../util/errors.js'
-import type { CallRuntime } from './call-runtime.js'
-import { isRetryable, isTransient } from './failures.js'
+import { diagnose, warn } from '../../diagnostics.ts'
+import { isError } from '../../util/errors.ts'
+import type { CallRuntime } from './call-runtime.ts'
+import { isRetryable, isTransient } from './failures.ts'
 
 /** Follows the attempts that fail in a row while somebody waits, and warns once when they have lasted for `longWait`. */
 export class FailureStreak {

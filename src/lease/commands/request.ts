@@ -1,11 +1,11 @@
-import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
-import type { WrongTypeReply } from '../../engine/operations.js'
-import { REQUEST_TTL_MS } from '../../engine/operations/semaphore.js'
-import { ClosedError, WrongTypeError } from '../../errors.js'
-import type { CommandOptions } from './commands.js'
-import { retry } from './retry.js'
-import { toEngineError, maybeApplied, toUnavailableError, isRetryable } from './failures.js'
-import type { CallRuntime } from './call-runtime.js'
+import { EngineError, newDelivery, type Delivery } from '../../engine/engine.ts'
+import type { WrongTypeReply } from '../../engine/operations.ts'
+import { REQUEST_TTL_MS } from '../../engine/operations/semaphore.ts'
+import { ClosedError, WrongTypeError } from '../../errors.ts'
+import type { CommandOptions } from './commands.ts'
+import { retry } from './retry.ts'
+import { toEngineError, maybeApplied, toUnavailableError, isRetryable } from './failures.ts'
+import type { CallRuntime } from './call-runtime.ts'
 
 /**
  * How long after the first send a request may be resent. This is well below {@link REQUEST_TTL_MS}, so the

@@ -1,8 +1,8 @@
-import { EngineError, asUnknown } from '../../engine/engine.js'
-import type { Clock } from '../../util/clock.js'
-import { backoffMs, stalledMs } from '../../util/timeouts.js'
-import { extraTimeOf } from './extra-time.js'
-import { isRetryable } from './failures.js'
+import { EngineError, asUnknown } from '../../engine/engine.ts'
+import type { Clock } from '../../util/clock.ts'
+import { backoffMs, stalledMs } from '../../util/timeouts.ts'
+import { extraTimeOf } from './extra-time.ts'
+import { isRetryable } from './failures.ts'
 
 const FIRST_RETRY_DELAY_MS = 50
 const MAX_RETRY_DELAY_MS = 1_000

@@ -1,7 +1,7 @@
-import type { Clock, Timer } from '../../util/clock.js'
-import { listenForAbort } from '../../util/signals.js'
-import { setReplyTimer } from '../../util/timeouts.js'
-import { Interrupt } from './interrupt.js'
+import type { Clock, Timer } from '../../util/clock.ts'
+import { listenForAbort } from '../../util/signals.ts'
+import { setReplyTimer } from '../../util/timeouts.ts'
+import { Interrupt } from './interrupt.ts'
 
 /** How long to sleep, and how to be woken early. */
 export interface SleepOptions<WakeValue> {

@@ -1,6 +1,6 @@
-import type { Clock } from '../../util/clock.js'
-import { wallOffset } from '../hold/deadline.js'
-import type { HeldLease } from '../hold/lease.js'
+import type { Clock } from '../../util/clock.ts'
+import { wallOffset } from '../hold/deadline.ts'
+import type { HeldLease } from '../hold/lease.ts'
 
 /**
  * Tells in constant time that none of many leases has been released, has expired or has become doubtful. It reads the

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../util/clock.js'
+import type { Clock, Timer } from '../../util/clock.ts'
 
 /** The default time that running work gets to finish after closing begins. */
 const DEFAULT_DRAIN_MS = 10_000

@@ -1,13 +1,13 @@
 /** Raises the TTL of one lease at its holder's request. The watchdog sends all other renewals. */
-import { newDelivery } from '../../engine/engine.js'
-import type { RenewReply } from '../../engine/operations.js'
-import { waitAtMost } from '../../util/timeouts.js'
-import { isRetryable, toUnavailableError } from '../commands/failures.js'
-import { retry } from '../commands/retry.js'
-import { typeOf } from '../targets/target.js'
-import { wallOffset } from './deadline.js'
-import type { HoldRuntime } from './hold-runtime.js'
-import type { Hold } from './hold.js'
+import { newDelivery } from '../../engine/engine.ts'
+import type { RenewReply } from '../../engine/operations.ts'
+import { waitAtMost } from '../../util/timeouts.ts'
+import { isRetryable, toUnavailableError } from '../commands/failures.ts'
+import { retry } from '../commands/retry.ts'
+import { typeOf } from '../targets/target.ts'
+import { wallOffset } from './deadline.ts'
+import type { HoldRuntime } from './hold-runtime.ts'
+import type { Hold } from './hold.ts'
 
 /** The parts of a lease that extending uses. */
 interface ExtendableLease {

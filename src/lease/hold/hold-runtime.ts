@@ -1,10 +1,10 @@
-import type { ReleaseOutcome } from '../../diagnostics.js'
-import type { ProcessRef } from '../../util/process-ref.js'
-import type { CallRuntime } from '../commands/call-runtime.js'
-import type { Compensations } from './compensation.js'
-import type { OpenPermits } from './open-permits.js'
-import type { Hold } from './hold.js'
-import type { Watchdog } from './watchdog.js'
+import type { ReleaseOutcome } from '../../diagnostics.ts'
+import type { ProcessRef } from '../../util/process-ref.ts'
+import type { CallRuntime } from '../commands/call-runtime.ts'
+import type { Compensations } from './compensation.ts'
+import type { OpenPermits } from './open-permits.ts'
+import type { Hold } from './hold.ts'
+import type { Watchdog } from './watchdog.ts'
 
 /** The services of a `Holdfast` that are needed to hold and release a lock. */
 export interface HoldRuntime extends CallRuntime {

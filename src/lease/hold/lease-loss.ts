@@ -1,8 +1,8 @@
 import { AsyncResource } from 'node:async_hooks'
-import { warn } from '../../diagnostics.js'
-import { LeaseLostError, type Loss, type LossReason } from '../../errors.js'
-import type { CallSite } from '../commands/call-sites.js'
-import { allowManyListeners } from '../../util/signals.js'
+import { warn } from '../../diagnostics.ts'
+import { LeaseLostError, type Loss, type LossReason } from '../../errors.ts'
+import type { CallSite } from '../commands/call-sites.ts'
+import { allowManyListeners } from '../../util/signals.ts'
 
 /**
  * The call site that acquired a lease. Undefined if none was recorded, for example for a member of a group

@@ -1,7 +1,7 @@
-import type { Clock } from '../../util/clock.js'
-import { Callers } from '../commands/callers.js'
-import type { Interrupt } from '../commands/interrupt.js'
-import { Sleepers } from '../commands/sleep.js'
+import type { Clock } from '../../util/clock.ts'
+import { Callers } from '../commands/callers.ts'
+import type { Interrupt } from '../commands/interrupt.ts'
+import { Sleepers } from '../commands/sleep.ts'
 
 /** The result of waiting to enter a lease as a nested holder. */
 export type EnterResult = 'entered' | 'closed' | 'timeout' | 'interrupted'

@@ -1,6 +1,6 @@
-import type { Clock } from '../../util/clock.js'
-import { PeriodicCheck } from '../../util/periodic-check.js'
-import type { CallSite } from '../commands/call-sites.js'
+import type { Clock } from '../../util/clock.ts'
+import { PeriodicCheck } from '../../util/periodic-check.ts'
+import type { CallSite } from '../commands/call-sites.ts'
 
 const CHECK_INTERVAL_MS = 60_000
 

@@ -1,9 +1,9 @@
-import { EngineError, newDelivery } from '../../engine/engine.js'
-import { formatIdentity } from '../../identity.js'
-import { inRootContext } from '../../util/root-context.js'
-import type { Commands } from '../commands/commands.js'
-import { parsePresence, type PresenceRecord } from '../targets/presence-record.js'
-import { isDetachedOwner } from '../targets/ticket.js'
+import { EngineError, newDelivery } from '../../engine/engine.ts'
+import { formatIdentity } from '../../identity.ts'
+import { inRootContext } from '../../util/root-context.ts'
+import type { Commands } from '../commands/commands.ts'
+import { parsePresence, type PresenceRecord } from '../targets/presence-record.ts'
+import { isDetachedOwner } from '../targets/ticket.ts'
 
 /** The maximum number of entries in each cache. */
 const MAX_ENTRIES = 500

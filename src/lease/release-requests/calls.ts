@@ -8,18 +8,18 @@
  *
  * None of this touches the lock itself, so a failure here cannot weaken exclusion.
  */
-import { EngineError } from '../../engine/engine.js'
-import { ClosedError } from '../../errors.js'
-import type { AcquireRequest } from '../acquire/request.js'
-import { attemptOnce, EXCLUSIVE_STRATEGY, waitInQueue } from '../acquire/wait.js'
-import { toUnavailableError } from '../commands/failures.js'
-import { Interrupt } from '../commands/interrupt.js'
-import type { HeldLease } from '../hold/lease.js'
-import type { Target } from '../targets/target.js'
-import { Busy, type LockCall } from '../waiting/lock-call.js'
-import type { LockRuntime } from '../waiting/lock-runtime.js'
-import type { ReleaseRequestRole } from '../../options/options.js'
-import { RequestChannel, untilSettled } from './channel.js'
+import { EngineError } from '../../engine/engine.ts'
+import { ClosedError } from '../../errors.ts'
+import type { AcquireRequest } from '../acquire/request.ts'
+import { attemptOnce, EXCLUSIVE_STRATEGY, waitInQueue } from '../acquire/wait.ts'
+import { toUnavailableError } from '../commands/failures.ts'
+import { Interrupt } from '../commands/interrupt.ts'
+import type { HeldLease } from '../hold/lease.ts'
+import type { Target } from '../targets/target.ts'
+import { Busy, type LockCall } from '../waiting/lock-call.ts'
+import type { LockRuntime } from '../waiting/lock-runtime.ts'
+import type { ReleaseRequestRole } from '../../options/options.ts'
+import { RequestChannel, untilSettled } from './channel.ts'
 
 /** The read after a grant may take this long even if `waitTime` is over, so that a healthy store can answer it. */
 const MIN_FINAL_READ_MS = 100

@@ -1,19 +1,19 @@
 import { randomInt } from 'node:crypto'
-import type { CommandOptions } from '../commands/commands.js'
-import { abandonedError, EngineError, newDelivery } from '../../engine/engine.js'
-import type { CountReply, LatchSet, ReplyOf, LatchInspect } from '../../engine/operations.js'
-import { RELEASE_REQUEST_TTL_MS, releaseRequestNameOf } from '../../engine/operations/latch.js'
-import type { CallRuntime } from '../commands/call-runtime.js'
-import { toEngineError } from '../commands/failures.js'
-import type { Interrupt } from '../commands/interrupt.js'
+import type { CommandOptions } from '../commands/commands.ts'
+import { abandonedError, EngineError, newDelivery } from '../../engine/engine.ts'
+import type { CountReply, LatchSet, ReplyOf, LatchInspect } from '../../engine/operations.ts'
+import { RELEASE_REQUEST_TTL_MS, releaseRequestNameOf } from '../../engine/operations/latch.ts'
+import type { CallRuntime } from '../commands/call-runtime.ts'
+import { toEngineError } from '../commands/failures.ts'
+import type { Interrupt } from '../commands/interrupt.ts'
 import {
   createWrongTypeError,
   newRequest,
   RetriedRequest,
   undoInBackground,
   type RequestTarget,
-} from '../commands/request.js'
-import type { Target } from '../targets/target.js'
+} from '../commands/request.ts'
+import type { Target } from '../targets/target.ts'
 
 /** The ID of no request. The IDs of requests are higher. */
 export const NO_REQUEST = 1

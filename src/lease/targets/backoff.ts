@@ -1,5 +1,5 @@
-import { describeValue } from '../../util/errors.js'
-import { checkDuration, checkMillisecondsArgument, rejectUnknownKeys } from '../../options/option-checks.js'
+import { describeValue } from '../../util/errors.ts'
+import { checkDuration, checkMillisecondsArgument, rejectUnknownKeys } from '../../options/option-checks.ts'
 
 /**
  * Decides how long the waiter of a spin lock sleeps between attempts. Any number of locks can share one

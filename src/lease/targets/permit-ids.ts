@@ -1,5 +1,5 @@
 import { randomFillSync } from 'node:crypto'
-import { systemClock } from '../../util/clock.js'
+import { systemClock } from '../../util/clock.ts'
 
 const PERMIT_ID_BYTES = 16
 /** Random bytes are drawn for many IDs at once, because each draw takes several microseconds. */

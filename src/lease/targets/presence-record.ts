@@ -1,4 +1,4 @@
-import { isValidIdentityField, type Identity } from '../../identity.js'
+import { isValidIdentityField, type Identity } from '../../identity.ts'
 
 /** A lock that a process holds, or waits for. */
 export interface PresenceEntry {

@@ -1,5 +1,5 @@
-import type { LockType, LockTypeName, StoredObject } from './lock-type.js'
-import { LOCK_TYPES } from './lock-type-table.js'
+import type { LockType, LockTypeName, StoredObject } from './lock-type.ts'
+import { LOCK_TYPES } from './lock-type-table.ts'
 
 /** The lock or semaphore that a call operates on. */
 export interface Target extends StoredObject {

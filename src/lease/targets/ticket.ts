@@ -6,8 +6,8 @@
  * message cannot be turned into a ticket.
  */
 import { createHash, randomUUID } from 'node:crypto'
-import { describeValue } from '../../util/errors.js'
-import type { Target } from './target.js'
+import { describeValue } from '../../util/errors.ts'
+import type { Target } from './target.ts'
 
 /** What a ticket says about its lock. */
 export interface TicketContents {

@@ -1,4 +1,4 @@
-import { canTimerStillFire, type Clock, type Timer } from '../../util/clock.js'
+import { canTimerStillFire, type Clock, type Timer } from '../../util/clock.ts'
 
 /**
  * A timer that is cheap to postpone, and keeps the process alive. The callers of a queue share one, because starting

@@ -3,8 +3,8 @@ import {
   MIN_HOLD_BACK_MS,
   pauseAfter,
   type HoldBackTimes,
-} from '../../engine/model/reservation.js'
-import { ALL_PERMITS, type ReservationSet } from '../../engine/operations/reservation.js'
+} from '../../engine/model/reservation.ts'
+import { ALL_PERMITS, type ReservationSet } from '../../engine/operations/reservation.ts'
 
 /** Limits how long a reservation blocks others after its waiter has crashed. */
 export const RESERVATION_TTL_MS = 2_000

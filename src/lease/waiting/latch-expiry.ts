@@ -1,4 +1,4 @@
-import type { LatchInspectReply } from '../../engine/operations/latch.js'
+import type { LatchInspectReply } from '../../engine/operations/latch.ts'
 
 /** How long before the expiry the waiters begin to read the count more often. */
 const APPROACH_MS = 1_000

@@ -1,6 +1,6 @@
-import type { HolderInfoRuntime } from './lock-call.js'
-import type { LockQueues } from './lock-queues.js'
-import type { ReadWriteOrder } from './read-write-order.js'
+import type { HolderInfoRuntime } from './lock-call.ts'
+import type { LockQueues } from './lock-queues.ts'
+import type { ReadWriteOrder } from './read-write-order.ts'
 
 /** The services of a `Holdfast` instance that acquiring a lock depends on. */
 export interface LockRuntime extends HolderInfoRuntime {

@@ -1,5 +1,5 @@
-import type { WakeupEvent } from '../../diagnostics.js'
-import type { BackoffDelays } from '../targets/backoff.js'
+import type { WakeupEvent } from '../../diagnostics.ts'
+import type { BackoffDelays } from '../targets/backoff.ts'
 
 /**
  * The default maximum time between polls. If a release notification is lost, a waiter is delayed by at most

@@ -1,7 +1,7 @@
-import type { Clock } from '../../util/clock.js'
-import type { LockCall } from './lock-call.js'
-import { Sleepers } from '../commands/sleep.js'
-import type { Hold } from '../hold/hold.js'
+import type { Clock } from '../../util/clock.ts'
+import type { LockCall } from './lock-call.ts'
+import { Sleepers } from '../commands/sleep.ts'
+import type { Hold } from '../hold/hold.ts'
 
 export interface ReadWriteOrderConfig {
   readonly clock: Clock

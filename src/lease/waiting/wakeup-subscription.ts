@@ -1,6 +1,6 @@
-import { diagnose } from '../../diagnostics.js'
-import type { Engine, WakeNotification, Subscription, Topic } from '../../engine/engine.js'
-import { inRootContext } from '../../util/root-context.js'
+import { diagnose } from '../../diagnostics.ts'
+import type { Engine, WakeNotification, Subscription, Topic } from '../../engine/engine.ts'
+import { inRootContext } from '../../util/root-context.ts'
 
 /** A connection that opens faster than this costs its waiter less than early reservations would cost all others. */
 const SLOW_CONNECTION_MS = 100

@@ -1,7 +1,7 @@
-import { warn } from '../../diagnostics.js'
-import type { CallRuntime } from '../commands/call-runtime.js'
-import { findLiveLease, inheritedLeases, type InheritedLease, type PathStep } from '../hold/scope.js'
-import { sameLock } from '../targets/target.js'
+import { warn } from '../../diagnostics.ts'
+import type { CallRuntime } from '../commands/call-runtime.ts'
+import { findLiveLease, inheritedLeases, type InheritedLease, type PathStep } from '../hold/scope.ts'
+import { sameLock } from '../targets/target.ts'
 
 /** A round lasts at least this long, and until all reads that were held at its start have ended. */
 const MIN_ROUND_MS = 5_000

@@ -1,11 +1,11 @@
-import { printable } from '../../identity.js'
-import type { HolderInfoRuntime, LockCall, LockGroup } from '../waiting/lock-call.js'
-import { inspectHolders } from '../acquire/holders.js'
-import type { LockRuntime } from '../waiting/lock-runtime.js'
-import { typeOf, type Target } from '../targets/target.js'
-import { mostFrequentOwner } from '../groups/quorum/quorum.js'
-import { HeldLease } from '../hold/lease.js'
-import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
+import { printable } from '../../identity.ts'
+import type { HolderInfoRuntime, LockCall, LockGroup } from '../waiting/lock-call.ts'
+import { inspectHolders } from '../acquire/holders.ts'
+import type { LockRuntime } from '../waiting/lock-runtime.ts'
+import { typeOf, type Target } from '../targets/target.ts'
+import { mostFrequentOwner } from '../groups/quorum/quorum.ts'
+import { HeldLease } from '../hold/lease.ts'
+import { SITE_NOT_CAPTURED } from '../commands/call-sites.ts'
 
 /** The maximum number of holders or call sites that a message lists. */
 const MAX_LISTED_HOLDERS = 3

@@ -1,11 +1,11 @@
-import { systemClock, type Timer } from '../../util/clock.js'
-import { warn, diagnose } from '../../diagnostics.js'
-import { printable } from '../../identity.js'
-import { HeldLease } from '../hold/lease.js'
-import type { LockRuntime } from '../waiting/lock-runtime.js'
-import type { UnleasedPermits } from '../hold/open-permits.js'
-import type { CallSite } from '../commands/call-sites.js'
-import type { Hold } from '../hold/hold.js'
+import { systemClock, type Timer } from '../../util/clock.ts'
+import { warn, diagnose } from '../../diagnostics.ts'
+import { printable } from '../../identity.ts'
+import { HeldLease } from '../hold/lease.ts'
+import type { LockRuntime } from '../waiting/lock-runtime.ts'
+import type { UnleasedPermits } from '../hold/open-permits.ts'
+import type { CallSite } from '../commands/call-sites.ts'
+import type { Hold } from '../hold/hold.ts'
 
 /** How long `close()` may wait for unreleased leases or permits before a warning is emitted. */
 const CLOSE_WARNING_DELAY_MS = 1_000

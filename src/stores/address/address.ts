@@ -1,10 +1,10 @@
 // The parser for the addresses of all stores. It does no I/O.
-import { describeValue } from '../../util/errors.js'
-import { parseRedisAddress, type RedisAddress } from './redis.js'
-import { parseMysqlAddress, parsePostgresAddress, type MysqlAddress, type PostgresAddress } from './sql.js'
-import { parseSqliteAddress, type SqliteAddress } from './sqlite.js'
-import { invalidAddress, splitAddress, trimEnd, stripQuotes } from './syntax.js'
-import { parseEnsembleAddress, type ZooKeeperAddress } from './zookeeper.js'
+import { describeValue } from '../../util/errors.ts'
+import { parseRedisAddress, type RedisAddress } from './redis.ts'
+import { parseMysqlAddress, parsePostgresAddress, type MysqlAddress, type PostgresAddress } from './sql.ts'
+import { parseSqliteAddress, type SqliteAddress } from './sqlite.ts'
+import { invalidAddress, splitAddress, trimEnd, stripQuotes } from './syntax.ts'
+import { parseEnsembleAddress, type ZooKeeperAddress } from './zookeeper.ts'
 
 /** The store type and loggable form of an address, as returned by {@link describeAddress}. */
 export interface AddressDescription {

@@ -1,4 +1,4 @@
-import { checkPlace, ignoredParameter, namesPlace, type Place } from './parameters.js'
+import { checkPlace, ignoredParameter, namesPlace, type Place } from './parameters.ts'
 import {
   credentialsOf,
   percentDecode,
@@ -13,9 +13,9 @@ import {
   type Host,
   type Parameter,
   type AddressParts,
-} from './syntax.js'
-import { IOREDIS_PROFILES, normaliseName, readTls, rejectChannelBinding, type Tls } from './tls.js'
-import { serverNameOf } from './tls-options.js'
+} from './syntax.ts'
+import { IOREDIS_PROFILES, normaliseName, readTls, rejectChannelBinding, type Tls } from './tls.ts'
+import { serverNameOf } from './tls-options.ts'
 
 /** The arguments of AUTH. */
 export interface Credentials {

@@ -1,7 +1,7 @@
 // The parameters with which other tools choose a PostgreSQL schema. pg ignores all of them.
-import { abbreviate } from '../../util/abbreviate.js'
-import { invalidAddress, MOVE_ADVICE, type Parameter } from './syntax.js'
-import { normaliseName } from './tls.js'
+import { abbreviate } from '../../util/abbreviate.ts'
+import { invalidAddress, MOVE_ADVICE, type Parameter } from './syntax.ts'
+import { normaliseName } from './tls.ts'
 
 /** The normalised spellings of Prisma, JDBC, Rails and the drivers that pass parameters to the server. */
 const SCHEMA_PARAMETERS = ['schema', 'currentschema', 'schemasearchpath', 'searchpath']

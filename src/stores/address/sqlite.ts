@@ -1,4 +1,4 @@
-import { invalidAddress, MOVE_ADVICE, percentDecode, VARIABLE_REFERENCE } from './syntax.js'
+import { invalidAddress, MOVE_ADVICE, percentDecode, VARIABLE_REFERENCE } from './syntax.ts'
 
 /** A parsed `sqlite:` address. */
 export interface SqliteAddress {

@@ -1,5 +1,5 @@
 // Parses the TLS parameters of an address, as spelled by libpq, MySQL, JDBC, Prisma, Rails, Go and redis-py.
-import { invalidAddress, SECRET_NAME, type Parameter, type AddressParts } from './syntax.js'
+import { invalidAddress, SECRET_NAME, type Parameter, type AddressParts } from './syntax.ts'
 
 /**
  * The TLS modes in order of precedence. If an address sets several modes, the one that comes last in this

@@ -8,8 +8,8 @@ import {
   MOVE_ADVICE,
   type Host,
   type AddressParts,
-} from './syntax.js'
-import { rejectMisplacedParameters } from './tls.js'
+} from './syntax.ts'
+import { rejectMisplacedParameters } from './tls.ts'
 
 /** The address of a ZooKeeper ensemble. */
 export interface ZooKeeperAddress {

@@ -1,7 +1,7 @@
-import type { Clock } from '../../util/clock.js'
-import { MemoryEngine } from './engine.js'
-import { MemoryStore, sharedStore } from './store.js'
-import { PreparedBackend } from '../../engine/backend.js'
+import type { Clock } from '../../util/clock.ts'
+import { MemoryEngine } from './engine.ts'
+import { MemoryStore, sharedStore } from './store.ts'
+import { PreparedBackend } from '../../engine/backend.ts'
 
 /**
  * Creates the backend of an in-process store. Backends with the same name share a store; an empty name gives a private

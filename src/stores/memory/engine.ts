@@ -1,6 +1,6 @@
-import { globMatcher } from '../../util/glob.js'
-import { recordSend, type Delivery } from '../../engine/delivery.js'
-import { objectHandlers } from '../../engine/model-handlers.js'
+import { globMatcher } from '../../util/glob.ts'
+import { recordSend, type Delivery } from '../../engine/delivery.ts'
+import { objectHandlers } from '../../engine/model-handlers.ts'
 import type {
   KeyEvent,
   KeyEventListener,
@@ -10,10 +10,10 @@ import type {
   Subscription,
   Topic,
   StoreTraits,
-} from '../../engine/engine.js'
-import type { Handlers, Operation, ReplyOf } from '../../engine/operations.js'
-import type { MemoryStore } from './store.js'
-import { presenceClientIds, presenceHandlers, serverHandlers, watchHandlers } from './handlers.js'
+} from '../../engine/engine.ts'
+import type { Handlers, Operation, ReplyOf } from '../../engine/operations.ts'
+import type { MemoryStore } from './store.ts'
+import { presenceClientIds, presenceHandlers, serverHandlers, watchHandlers } from './handlers.ts'
 
 const HANDLERS: Handlers<Operation, [MemoryStore], false> = {
   ...objectHandlers,

@@ -3,16 +3,16 @@
  * server, storing presence records and watching keys.
  */
 import { randomUUID } from 'node:crypto'
-import { ttlOf, type KeyState } from '../../engine/model/state.js'
+import { ttlOf, type KeyState } from '../../engine/model/state.ts'
 import type {
   Handlers,
   KeySnapshot,
   PresenceOperation,
   ServerOperation,
   WatchOperation,
-} from '../../engine/operations.js'
-import { globMatcher } from '../../util/glob.js'
-import type { MemoryStore } from './store.js'
+} from '../../engine/operations.ts'
+import { globMatcher } from '../../util/glob.ts'
+import type { MemoryStore } from './store.ts'
 
 /**
  * The data that a store keeps besides its locks: its ID, a record for each `Holdfast` instance that uses it,

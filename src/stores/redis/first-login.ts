@@ -1,6 +1,6 @@
-import { abandon, EngineError, type Delivery } from '../../engine/engine.js'
-import { isLoginRefusal } from './clients/errors.js'
-import type { ClientAdapter } from './clients/adapter.js'
+import { abandon, EngineError, type Delivery } from '../../engine/engine.ts'
+import { isLoginRefusal } from './clients/errors.ts'
+import type { ClientAdapter } from './clients/adapter.ts'
 
 /**
  * Fails operations immediately if the server rejects the password of a client that has never been ready,

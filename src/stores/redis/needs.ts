@@ -1,5 +1,5 @@
 /** What each operation needs, so that a failover, a restart or an eviction gives no lock a second holder. */
-import type { Operation } from '../../engine/operations.js'
+import type { Operation } from '../../engine/operations.ts'
 
 /**
  * - `acquire`: a `grant` that starts new work, and so must also pass the check for restarts and evictions.

@@ -1,6 +1,6 @@
-import { keepAliveDuring } from '../../util/process-ref.js'
-import { awaitReadiness, withReplyTimeout, translateError } from './errors.js'
-import type { ClientAdapter, RawReply } from './clients/adapter.js'
+import { keepAliveDuring } from '../../util/process-ref.ts'
+import { awaitReadiness, withReplyTimeout, translateError } from './errors.ts'
+import type { ClientAdapter, RawReply } from './clients/adapter.ts'
 
 /** The COUNT of each SCAN call. Scanning this many keys blocks the server for about a millisecond. */
 const SCAN_COUNT = '1000'

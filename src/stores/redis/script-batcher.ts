@@ -1,10 +1,10 @@
-import { recordNoEffect, recordSendTimes, type Delivery } from '../../engine/delivery.js'
-import { afterTick } from '../../util/defer.js'
-import { AdapterError, type ClientAdapter } from './clients/adapter.js'
-import type { RawReply, Script, ScriptRun, ScriptCall } from './clients/adapter.js'
-import type { BatchLimits } from './script.js'
-import { fairAcquire } from './scripts.js'
-import type { Topology } from './topology.js'
+import { recordNoEffect, recordSendTimes, type Delivery } from '../../engine/delivery.ts'
+import { afterTick } from '../../util/defer.ts'
+import { AdapterError, type ClientAdapter } from './clients/adapter.ts'
+import type { RawReply, Script, ScriptRun, ScriptCall } from './clients/adapter.ts'
+import type { BatchLimits } from './script.ts'
+import { fairAcquire } from './scripts.ts'
+import type { Topology } from './topology.ts'
 
 /** Error kinds that concern the server or the connection, not an individual call. */
 const CONNECTION_WIDE_ERRORS: ReadonlySet<string> = new Set(['connection', 'unavailable', 'closed'])

@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto'
-import { pause, type Clock } from '../../util/clock.js'
-import type { Delivery } from '../../engine/engine.js'
-import type { PresenceOperation, ReplyOf, ServerIdentifyReply } from '../../engine/operations.js'
-import { isContended, SqlConflict } from './connections/errors.js'
-import type { RowId } from './dialects/dialect.js'
-import { newVersion, rowIdOf, escapeName } from './dialects/names.js'
-import type { Table } from './table.js'
+import { pause, type Clock } from '../../util/clock.ts'
+import type { Delivery } from '../../engine/engine.ts'
+import type { PresenceOperation, ReplyOf, ServerIdentifyReply } from '../../engine/operations.ts'
+import { isContended, SqlConflict } from './connections/errors.ts'
+import type { RowId } from './dialects/dialect.ts'
+import { newVersion, rowIdOf, escapeName } from './dialects/names.ts'
+import type { Table } from './table.ts'
 
 /**
  * The name prefix of presence rows, each of which describes a running process. Redis uses the same prefix.

@@ -1,6 +1,6 @@
 /** Refuses reads of a PostgreSQL lock table whose rows are hidden, because a held lock would look free. */
-import { EngineError } from '../../engine/engine.js'
-import type { Query } from './dialects/dialect.js'
+import { EngineError } from '../../engine/engine.ts'
+import type { Query } from './dialects/dialect.ts'
 
 /** SQL for the policies that apply to the current user on the table `c`. The role id 0 stands for PUBLIC. */
 const USER_POLICIES_SQL = `SELECT FROM pg_policy AS p WHERE p.polrelid = c.oid AND EXISTS (

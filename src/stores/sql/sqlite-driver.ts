@@ -1,7 +1,7 @@
-import type { SqliteFacts, UnavailableServer } from '../../engine/facts.js'
-import type { OpenSubscriberConnection } from '../../engine/subscriptions/subscriber.js'
-import type { SqlDriver } from './connections/driver.js'
-import type { Dialect, NotificationStatements } from './dialects/dialect.js'
+import type { SqliteFacts, UnavailableServer } from '../../engine/facts.ts'
+import type { OpenSubscriberConnection } from '../../engine/subscriptions/subscriber.ts'
+import type { SqlDriver } from './connections/driver.ts'
+import type { Dialect, NotificationStatements } from './dialects/dialect.ts'
 
 /** The processes that share a lock file. */
 export interface Processes {

@@ -1,21 +1,21 @@
-import { warn } from '../../diagnostics.js'
-import { formatTableName, type TableName } from '../../options/database-options.js'
-import { EngineError, asNotApplied } from '../../engine/engine.js'
-import { ignoreWriteConflict, codeOf } from './connections/errors.js'
-import type { Connections } from './connections/connections.js'
-import type { SqlDriver } from './connections/driver.js'
-import type { Dialect, Query } from './dialects/dialect.js'
+import { warn } from '../../diagnostics.ts'
+import { formatTableName, type TableName } from '../../options/database-options.ts'
+import { EngineError, asNotApplied } from '../../engine/engine.ts'
+import { ignoreWriteConflict, codeOf } from './connections/errors.ts'
+import type { Connections } from './connections/connections.ts'
+import type { SqlDriver } from './connections/driver.ts'
+import type { Dialect, Query } from './dialects/dialect.ts'
 import {
   findSchemaOnPostgres,
   locateOnMysql,
   locateOnPostgres,
   TEMPORARY_SCHEMA,
   type SchemaResolution,
-} from './dialects/locate.js'
-import { mysqlDialect } from './dialects/mysql.js'
-import { postgresDialect } from './dialects/postgres.js'
-import type { SqliteDriver } from './sqlite-driver.js'
-import { addIfNew } from '../../util/objects.js'
+} from './dialects/locate.ts'
+import { mysqlDialect } from './dialects/mysql.ts'
+import { postgresDialect } from './dialects/postgres.ts'
+import type { SqliteDriver } from './sqlite-driver.ts'
+import { addIfNew } from '../../util/objects.ts'
 
 /** The resolved name of the lock table, and the statements built for that name. */
 export interface TableLocation {

@@ -3,20 +3,20 @@
  * whole fleet writes that row, so a compare-and-set would keep failing. One statement makes each change instead. It
  * commits asynchronously, because a lost change only disturbs the order.
  */
-import { abandonedError, newDelivery, type Delivery } from '../../engine/engine.js'
-import { updateAfter, WAITLIST_TTL_MS } from '../../engine/model/waitlist.js'
+import { abandonedError, newDelivery, type Delivery } from '../../engine/engine.ts'
+import { updateAfter, WAITLIST_TTL_MS } from '../../engine/model/waitlist.ts'
 import type {
   WaitlistedAcquire,
   WaitlistRank,
   WaitlistReplies,
   WaitlistUpdate,
-} from '../../engine/operations.js'
-import { ignoreWriteConflict } from './connections/errors.js'
-import type { Query, RowId } from './dialects/dialect.js'
-import { channelOf, escapeName, newVersion, rowIdOf, waitlistIdOf } from './dialects/names.js'
-import { ASYNC_COMMIT, ID_PARAMETER, limitWait, NOW } from './dialects/postgres.js'
-import { WAITLIST_ENTRY, WAITLIST_FORMAT } from './rows/codec.js'
-import type { Table } from './table.js'
+} from '../../engine/operations.ts'
+import { ignoreWriteConflict } from './connections/errors.ts'
+import type { Query, RowId } from './dialects/dialect.ts'
+import { channelOf, escapeName, newVersion, rowIdOf, waitlistIdOf } from './dialects/names.ts'
+import { ASYNC_COMMIT, ID_PARAMETER, limitWait, NOW } from './dialects/postgres.ts'
+import { WAITLIST_ENTRY, WAITLIST_FORMAT } from './rows/codec.ts'
+import type { Table } from './table.ts'
 
 type Reply = WaitlistReplies['waitlist.update']
 type AttemptReply = WaitlistRank & { readonly outcome: string }

@@ -1,13 +1,13 @@
-import type { ProcessIdentity } from '../../identity.js'
-import type { ConnectMonitor } from '../../util/connect-monitor.js'
-import type { ZooKeeperFacts } from '../../engine/facts.js'
-import { formatHost } from '../address/syntax.js'
-import { hasCode } from './clients/errors.js'
-import { openSession, validateSessionConfig } from './clients/open-session.js'
-import type { SessionConfig } from './clients/session.js'
-import { collectFacts } from './doctor/collect-facts.js'
-import { toEngineError } from './znodes/errors.js'
-import { ZnodeSession, type ZnodeSessionOptions } from './znodes/session.js'
+import type { ProcessIdentity } from '../../identity.ts'
+import type { ConnectMonitor } from '../../util/connect-monitor.ts'
+import type { ZooKeeperFacts } from '../../engine/facts.ts'
+import { formatHost } from '../address/syntax.ts'
+import { hasCode } from './clients/errors.ts'
+import { openSession, validateSessionConfig } from './clients/open-session.ts'
+import type { SessionConfig } from './clients/session.ts'
+import { collectFacts } from './doctor/collect-facts.ts'
+import { toEngineError } from './znodes/errors.ts'
+import { ZnodeSession, type ZnodeSessionOptions } from './znodes/session.ts'
 
 type StoreConfig = SessionConfig & Pick<ZnodeSessionOptions, 'maxEphemeralBytes' | 'clockDrift'>
 

@@ -1,7 +1,7 @@
-import { describeValue, quoteValue } from '../../util/errors.js'
-import { assertString, rejectUnknownKeys } from '../../options/option-checks.js'
-import { type AcquireOptions } from '../../options/options.js'
-import type { PermitArguments } from '../call-arguments.js'
+import { describeValue, quoteValue } from '../../util/errors.ts'
+import { assertString, rejectUnknownKeys } from '../../options/option-checks.ts'
+import { type AcquireOptions } from '../../options/options.ts'
+import type { PermitArguments } from '../call-arguments.ts'
 
 /** Options for acquiring leased permits. All times are in milliseconds; fractions are rounded up. */
 export type PermitOptions = Omit<AcquireOptions, 'within' | 'minHold' | 'minHoldOnError'>

@@ -1,15 +1,15 @@
-import { attempt } from '../../lease/acquire/attempt.js'
-import { Busy, type LockCall } from '../../lease/waiting/lock-call.js'
-import type { HeldLease } from '../../lease/hold/lease.js'
-import type { Target } from '../../lease/targets/target.js'
-import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
-import { attemptOnce } from '../../lease/acquire/wait.js'
-import { warnIfTotalDiffers, type StoredTotal } from '../permit-counter.js'
+import { attempt } from '../../lease/acquire/attempt.ts'
+import { Busy, type LockCall } from '../../lease/waiting/lock-call.ts'
+import type { HeldLease } from '../../lease/hold/lease.ts'
+import type { Target } from '../../lease/targets/target.ts'
+import type { LockRuntime } from '../../lease/waiting/lock-runtime.ts'
+import { attemptOnce } from '../../lease/acquire/wait.ts'
+import { warnIfTotalDiffers, type StoredTotal } from '../permit-counter.ts'
 import {
   getPermitQueue,
   waitForPermits,
   type PermitAttemptResult,
-} from '../../lease/waiting/permits/wait-for-permits.js'
+} from '../../lease/waiting/permits/wait-for-permits.ts'
 
 /**
  * Acquires leased permits. If `waitTime` is 0 it makes one attempt; otherwise it waits in this process's

@@ -1,6 +1,6 @@
 /** An imitation of Redisson's count-down latch. */
-import type { Raw } from '../../support/raw.js'
-import { run } from './wire.js'
+import type { Raw } from '../../support/raw.ts'
+import { run } from './wire.ts'
 
 const TRY_SET_COUNT = `
 if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end

@@ -1,6 +1,6 @@
 /** An imitation of Redisson's fair lock for one Java thread. The caller supplies the client's time in epoch ms. */
-import type { Raw } from '../../support/raw.js'
-import { FAIR_WAIT_MS, LATCH_TTL_MS, maybeNumber, prefixed, run, texts, WATCHDOG_TIMEOUT_MS } from './wire.js'
+import type { Raw } from '../../support/raw.ts'
+import { FAIR_WAIT_MS, LATCH_TTL_MS, maybeNumber, prefixed, run, texts, WATCHDOG_TIMEOUT_MS } from './wire.ts'
 
 // Prelude of the scripts below. KEYS: lock, queue, deadlines.
 const PURGE = `

@@ -1,6 +1,6 @@
 /** Imitations of Redisson's exclusive locks without a queue, each for one Java thread. */
-import type { Raw } from '../../support/raw.js'
-import { LATCH_TTL_MS, maybeNumber, prefixed, run, WATCHDOG_TIMEOUT_MS } from './wire.js'
+import type { Raw } from '../../support/raw.ts'
+import { LATCH_TTL_MS, maybeNumber, prefixed, run, WATCHDOG_TIMEOUT_MS } from './wire.ts'
 
 const TRY_ACQUIRE = `
 local free = redis.call('EXISTS', KEYS[1]) == 0

@@ -3,8 +3,8 @@
  * caller supplies the client's time in epoch ms.
  */
 import { randomBytes } from 'node:crypto'
-import type { Raw } from '../../support/raw.js'
-import { NO_LEASE, prefixed, run, suffixed, texts } from './wire.js'
+import type { Raw } from '../../support/raw.ts'
+import { NO_LEASE, prefixed, run, suffixed, texts } from './wire.ts'
 
 // Prelude of the scripts below. KEYS: value, permits, channel. ARGV[1]: now. ARGV[2]: PUBLISH.
 const BEGIN = `

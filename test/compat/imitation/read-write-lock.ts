@@ -1,6 +1,6 @@
 /** An imitation of Redisson's read/write lock for one Java thread. */
-import type { Raw } from '../../support/raw.js'
-import { LATCH_TTL_MS, maybeNumber, prefixed, run, suffixed, WATCHDOG_TIMEOUT_MS } from './wire.js'
+import type { Raw } from '../../support/raw.ts'
+import { LATCH_TTL_MS, maybeNumber, prefixed, run, suffixed, WATCHDOG_TIMEOUT_MS } from './wire.ts'
 
 // ARGV: lease, owner, writer. KEYS: lock, hold prefix.
 const READ_ACQUIRE = `

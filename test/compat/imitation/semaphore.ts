@@ -1,6 +1,6 @@
 /** An imitation of Redisson's plain semaphore, whose permits have no owners. */
-import type { Raw } from '../../support/raw.js'
-import { prefixed, run } from './wire.js'
+import type { Raw } from '../../support/raw.ts'
+import { prefixed, run } from './wire.ts'
 
 const TRY_ACQUIRE = `
 local value = redis.call('GET', KEYS[1])

@@ -1,7 +1,7 @@
 /** Snapshots of a Redis server for layout tests: keys, types, values, TTLs and published messages. */
-import type { Message, Messages, Raw } from '../../support/raw.js'
-import type { Value } from '../../support/resp.js'
-import { ttlSetDuring, type Span } from '../../support/ttl.js'
+import type { Message, Messages, Raw } from '../../support/raw.ts'
+import type { Value } from '../../support/resp.ts'
+import { ttlSetDuring, type Span } from '../../support/ttl.ts'
 
 /** The type, value and expiry of one Redis key. */
 export interface StoredKey {

@@ -2,8 +2,8 @@
  * Helpers shared by the imitations of Redisson. This folder is written only from docs/design/protocol.md and
  * docs/design/redis.md. To remain an independent check, it must never use the library's scripts or key names.
  */
-import type { Raw } from '../../support/raw.js'
-import type { Value } from '../../support/resp.js'
+import type { Raw } from '../../support/raw.ts'
+import type { Value } from '../../support/resp.ts'
 
 /** The lease that Redisson uses if the caller specifies none. */
 export const WATCHDOG_TIMEOUT_MS = 30_000

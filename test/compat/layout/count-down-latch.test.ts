@@ -1,9 +1,9 @@
 /** The count-down latch's Redis layout, and how it works with a simulated Redisson client. */
 import { describe, expect, test } from 'vitest'
-import { PeerLatch } from '../imitation/count-down-latch.js'
-import { text } from '../imitation/snapshot.js'
-import { eventually } from '../../support/eventually.js'
-import { openHoldfast, setUpLayoutFixture, collectEvents, redissonKeys } from './fixture.js'
+import { PeerLatch } from '../imitation/count-down-latch.ts'
+import { text } from '../imitation/snapshot.ts'
+import { eventually } from '../../support/eventually.ts'
+import { openHoldfast, setUpLayoutFixture, collectEvents, redissonKeys } from './fixture.ts'
 
 const fixture = setUpLayoutFixture()
 const act = async <R>(action: () => Promise<R>) => {

@@ -1,9 +1,9 @@
 /** The fair lock's Redis layout, and how it works with a simulated Redisson client. */
 import { describe, expect, test } from 'vitest'
-import { PeerFairLock } from '../imitation/fair-lock.js'
-import { hash, list } from '../imitation/snapshot.js'
-import { eventually } from '../../support/eventually.js'
-import { A, B, C, openHoldfast, setUpLayoutFixture } from './fixture.js'
+import { PeerFairLock } from '../imitation/fair-lock.ts'
+import { hash, list } from '../imitation/snapshot.ts'
+import { eventually } from '../../support/eventually.ts'
+import { A, B, C, openHoldfast, setUpLayoutFixture } from './fixture.ts'
 
 const fixture = setUpLayoutFixture()
 const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)

@@ -1,9 +1,9 @@
 /** The fenced lock's token counter in Redis, and how Holdfast shares it with a simulated Redisson client. */
 import { describe, expect, test } from 'vitest'
-import { PeerFencedLock } from '../imitation/lock.js'
-import { hash, text } from '../imitation/snapshot.js'
-import { eventually } from '../../support/eventually.js'
-import { A, B, openHoldfast, setUpLayoutFixture } from './fixture.js'
+import { PeerFencedLock } from '../imitation/lock.ts'
+import { hash, text } from '../imitation/snapshot.ts'
+import { eventually } from '../../support/eventually.ts'
+import { A, B, openHoldfast, setUpLayoutFixture } from './fixture.ts'
 
 const fixture = setUpLayoutFixture()
 const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)

@@ -1,15 +1,15 @@
 /** The Redis layout of exclusive locks without a queue, and how they work with a simulated Redisson client. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import type { CountingLock, Holdfast, Lease } from '../../../src/index.js'
-import { PeerFencedLock, PeerLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation/lock.js'
-import { hash, text, type KeySnapshot } from '../imitation/snapshot.js'
-import { prefixed } from '../imitation/wire.js'
-import { untilQueueSleeps } from '../../contract/events.js'
-import { eventually } from '../../support/eventually.js'
-import type { Raw } from '../../support/raw.js'
-import { A, B, openHoldfast, setUpLayoutFixture, collectEvents } from './fixture.js'
-import { REAL_TIME_LEASE_MS } from '../../faults/support/helpers.js'
+import type { CountingLock, Holdfast, Lease } from '../../../src/index.ts'
+import { PeerFencedLock, PeerLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation/lock.ts'
+import { hash, text, type KeySnapshot } from '../imitation/snapshot.ts'
+import { prefixed } from '../imitation/wire.ts'
+import { untilQueueSleeps } from '../../contract/events.ts'
+import { eventually } from '../../support/eventually.ts'
+import type { Raw } from '../../support/raw.ts'
+import { A, B, openHoldfast, setUpLayoutFixture, collectEvents } from './fixture.ts'
+import { REAL_TIME_LEASE_MS } from '../../faults/support/helpers.ts'
 
 const fixture = setUpLayoutFixture()
 const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)

@@ -1,9 +1,9 @@
 /** The multi-lock's Redis layout: each member is stored like a standalone lock. */
 import { expect, test } from 'vitest'
-import { PeerFairLock } from '../imitation/fair-lock.js'
-import { PeerLock } from '../imitation/lock.js'
-import { hash } from '../imitation/snapshot.js'
-import { A, openHoldfast, setUpLayoutFixture } from './fixture.js'
+import { PeerFairLock } from '../imitation/fair-lock.ts'
+import { PeerLock } from '../imitation/lock.ts'
+import { hash } from '../imitation/snapshot.ts'
+import { A, openHoldfast, setUpLayoutFixture } from './fixture.ts'
 
 const fixture = setUpLayoutFixture()
 const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)

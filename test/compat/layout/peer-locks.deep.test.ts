@@ -1,11 +1,11 @@
 /** The simulated Redisson locks write exactly Redisson's keys and messages. */
 import { describe, expect, test } from 'vitest'
-import { PeerFairLock } from '../imitation/fair-lock.js'
-import { PeerFencedLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation/lock.js'
-import { PeerReadWriteLock } from '../imitation/read-write-lock.js'
-import { hash, list, text, zset } from '../imitation/snapshot.js'
-import { A, B, C, setUpLayoutFixture } from './fixture.js'
-import { remainderOf } from '../../support/ttl.js'
+import { PeerFairLock } from '../imitation/fair-lock.ts'
+import { PeerFencedLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation/lock.ts'
+import { PeerReadWriteLock } from '../imitation/read-write-lock.ts'
+import { hash, list, text, zset } from '../imitation/snapshot.ts'
+import { A, B, C, setUpLayoutFixture } from './fixture.ts'
+import { remainderOf } from '../../support/ttl.ts'
 
 const fixture = setUpLayoutFixture()
 const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)

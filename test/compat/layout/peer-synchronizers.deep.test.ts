@@ -1,11 +1,11 @@
 /** The simulated Redisson semaphores and latch write exactly Redisson's keys and messages. */
 import { describe, expect, test } from 'vitest'
-import { PeerLatch } from '../imitation/count-down-latch.js'
-import { PeerPermits } from '../imitation/permit-semaphore.js'
-import { PeerSemaphore } from '../imitation/semaphore.js'
-import { text, zset } from '../imitation/snapshot.js'
-import { NO_LEASE } from '../imitation/wire.js'
-import { setUpLayoutFixture } from './fixture.js'
+import { PeerLatch } from '../imitation/count-down-latch.ts'
+import { PeerPermits } from '../imitation/permit-semaphore.ts'
+import { PeerSemaphore } from '../imitation/semaphore.ts'
+import { text, zset } from '../imitation/snapshot.ts'
+import { NO_LEASE } from '../imitation/wire.ts'
+import { setUpLayoutFixture } from './fixture.ts'
 
 const fixture = setUpLayoutFixture()
 const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)

@@ -1,10 +1,10 @@
 /** The permit semaphore's Redis layout, and how it works with a simulated Redisson client. */
 import { describe, expect, test } from 'vitest'
-import { PeerPermits, permitId } from '../imitation/permit-semaphore.js'
-import { text, zset } from '../imitation/snapshot.js'
-import { NO_LEASE } from '../imitation/wire.js'
-import { eventually } from '../../support/eventually.js'
-import { openHoldfast, setUpLayoutFixture, redissonKeys } from './fixture.js'
+import { PeerPermits, permitId } from '../imitation/permit-semaphore.ts'
+import { text, zset } from '../imitation/snapshot.ts'
+import { NO_LEASE } from '../imitation/wire.ts'
+import { eventually } from '../../support/eventually.ts'
+import { openHoldfast, setUpLayoutFixture, redissonKeys } from './fixture.ts'
 
 const fixture = setUpLayoutFixture()
 const act = async <R>(action: () => Promise<R>) => {

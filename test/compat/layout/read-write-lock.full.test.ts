@@ -1,10 +1,10 @@
 /** The read/write lock's Redis layout, and how it works with a simulated Redisson client. */
 import { describe, expect, test } from 'vitest'
-import type { Lease } from '../../../src/index.js'
-import { PeerReadWriteLock } from '../imitation/read-write-lock.js'
-import { hash, text } from '../imitation/snapshot.js'
-import { eventually } from '../../support/eventually.js'
-import { A, B, openHoldfast, setUpLayoutFixture } from './fixture.js'
+import type { Lease } from '../../../src/index.ts'
+import { PeerReadWriteLock } from '../imitation/read-write-lock.ts'
+import { hash, text } from '../imitation/snapshot.ts'
+import { eventually } from '../../support/eventually.ts'
+import { A, B, openHoldfast, setUpLayoutFixture } from './fixture.ts'
 
 const fixture = setUpLayoutFixture()
 const act = <R>(action: () => Promise<R>) => fixture.recorder.act(action)

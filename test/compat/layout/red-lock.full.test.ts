@@ -4,9 +4,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { openServers } from '../../faults/support/servers.js'
-import { trackSettled } from '../../faults/support/fixture.js'
-import { eventually } from '../../support/eventually.js'
+import { openServers } from '../../faults/support/servers.ts'
+import { trackSettled } from '../../faults/support/fixture.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const NAME = 'n'
 const CHANNEL = 'redisson_lock__channel:{n}'

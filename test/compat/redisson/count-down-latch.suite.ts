@@ -1,10 +1,10 @@
 /** Tests a count-down latch shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
-import type { CountDownLatch } from '../../../src/index.js'
-import { PeerLatch } from '../imitation/count-down-latch.js'
-import { JavaLatch, reference } from './support/java-objects.js'
-import { trackSettled } from './support/pending.js'
-import type { TestScope, RedissonFixture } from './support/fixture.js'
+import type { CountDownLatch } from '../../../src/index.ts'
+import { PeerLatch } from '../imitation/count-down-latch.ts'
+import { JavaLatch, reference } from './support/java-objects.ts'
+import { trackSettled } from './support/pending.ts'
+import type { TestScope, RedissonFixture } from './support/fixture.ts'
 
 interface Sides {
   readonly java: JavaLatch

@@ -1,13 +1,13 @@
 /** Tests that apply to every exclusive lock shared by Redisson (Java) and Holdfast (Node). */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect } from 'vitest'
-import type { CountingLock, ExclusiveLock, Holdfast, Lease } from '../../../src/index.js'
-import { eventually } from '../../support/eventually.js'
-import { expectSafeContention } from './support/contention.js'
-import { JavaLock } from './support/java-objects.js'
-import { JavaError } from './support/java-peer.js'
-import { trackSettled } from './support/pending.js'
-import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.js'
+import type { CountingLock, ExclusiveLock, Holdfast, Lease } from '../../../src/index.ts'
+import { eventually } from '../../support/eventually.ts'
+import { expectSafeContention } from './support/contention.ts'
+import { JavaLock } from './support/java-objects.ts'
+import { JavaError } from './support/java-peer.ts'
+import { trackSettled } from './support/pending.ts'
+import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.ts'
 
 /** A Holdfast lock type and its Redisson counterpart. */
 export interface LockKind {

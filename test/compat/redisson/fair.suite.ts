@@ -1,12 +1,12 @@
 /** Tests a fair lock whose queue is shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
-import type { ExclusiveLock } from '../../../src/index.js'
-import { PeerFairLock } from '../imitation/fair-lock.js'
-import { eventually } from '../../support/eventually.js'
-import { both, exclusiveSuite, javaLock, type LockKind } from './exclusive.suite.js'
-import { JavaLock, reference } from './support/java-objects.js'
-import { trackSettled } from './support/pending.js'
-import { VERY_LONG_MS, type TestScope, type RedissonFixture } from './support/fixture.js'
+import type { ExclusiveLock } from '../../../src/index.ts'
+import { PeerFairLock } from '../imitation/fair-lock.ts'
+import { eventually } from '../../support/eventually.ts'
+import { both, exclusiveSuite, javaLock, type LockKind } from './exclusive.suite.ts'
+import { JavaLock, reference } from './support/java-objects.ts'
+import { trackSettled } from './support/pending.ts'
+import { VERY_LONG_MS, type TestScope, type RedissonFixture } from './support/fixture.ts'
 
 const FAIR: LockKind = {
   title: 'FairLock and getFairLock',

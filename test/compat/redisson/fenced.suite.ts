@@ -1,9 +1,9 @@
 /** Tests a fenced lock whose token sequence is shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
-import { exclusiveSuite, type LockKind } from './exclusive.suite.js'
-import { expectSafeContention, tokensOf } from './support/contention.js'
-import { JavaLock, reference } from './support/java-objects.js'
-import type { TestScope, RedissonFixture } from './support/fixture.js'
+import { exclusiveSuite, type LockKind } from './exclusive.suite.ts'
+import { expectSafeContention, tokensOf } from './support/contention.ts'
+import { JavaLock, reference } from './support/java-objects.ts'
+import type { TestScope, RedissonFixture } from './support/fixture.ts'
 
 const FENCED: LockKind = {
   title: 'FencedLock and getFencedLock',

@@ -1,13 +1,13 @@
 /** Tests reentrant and non-reentrant locks shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
-import { CriticalSection } from '../../faults/databases/critical-section.js'
-import { eventually } from '../../support/eventually.js'
-import { waitlistInKey } from '../../support/fleet.js'
-import { exclusiveSuite, both, javaLock, type LockKind } from './exclusive.suite.js'
-import { JavaLock, reference } from './support/java-objects.js'
-import { JavaError } from './support/java-peer.js'
-import { trackSettled } from './support/pending.js'
-import { VERY_LONG_MS, WATCHDOG_MS, type RedissonFixture } from './support/fixture.js'
+import { CriticalSection } from '../../faults/databases/critical-section.ts'
+import { eventually } from '../../support/eventually.ts'
+import { waitlistInKey } from '../../support/fleet.ts'
+import { exclusiveSuite, both, javaLock, type LockKind } from './exclusive.suite.ts'
+import { JavaLock, reference } from './support/java-objects.ts'
+import { JavaError } from './support/java-peer.ts'
+import { trackSettled } from './support/pending.ts'
+import { VERY_LONG_MS, WATCHDOG_MS, type RedissonFixture } from './support/fixture.ts'
 
 const LOCK: LockKind = {
   title: 'Lock and getLock',

@@ -1,11 +1,11 @@
 /** Tests a multi-lock shared by Redisson (Java) and Holdfast (Node). Each member is stored as an ordinary lock. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect } from 'vitest'
-import type { Holdfast, MultiLock } from '../../../src/index.js'
-import { expectSafeContention } from './support/contention.js'
-import { JavaLock, multiReference, reference } from './support/java-objects.js'
-import { trackSettled } from './support/pending.js'
-import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.js'
+import type { Holdfast, MultiLock } from '../../../src/index.ts'
+import { expectSafeContention } from './support/contention.ts'
+import { JavaLock, multiReference, reference } from './support/java-objects.ts'
+import { trackSettled } from './support/pending.ts'
+import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.ts'
 
 interface Sides {
   readonly java: JavaLock

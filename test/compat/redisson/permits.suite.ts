@@ -1,12 +1,12 @@
 /** Tests a semaphore with expiring permits shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
-import type { PermitSemaphore } from '../../../src/index.js'
-import { PeerPermits } from '../imitation/permit-semaphore.js'
-import { eventually } from '../../support/eventually.js'
-import { expectSafeContention } from './support/contention.js'
-import { JavaPermits, reference } from './support/java-objects.js'
-import { trackSettled } from './support/pending.js'
-import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.js'
+import type { PermitSemaphore } from '../../../src/index.ts'
+import { PeerPermits } from '../imitation/permit-semaphore.ts'
+import { eventually } from '../../support/eventually.ts'
+import { expectSafeContention } from './support/contention.ts'
+import { JavaPermits, reference } from './support/java-objects.ts'
+import { trackSettled } from './support/pending.ts'
+import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.ts'
 
 interface Sides {
   readonly java: JavaPermits

@@ -1,19 +1,19 @@
 /** Tests a read/write lock shared by Redisson (Java) and Holdfast (Node). */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect } from 'vitest'
-import type { ReadWriteLock } from '../../../src/index.js'
-import { eventually } from '../../support/eventually.js'
-import { exclusiveSuite, type LockKind } from './exclusive.suite.js'
-import { expectSafeContention } from './support/contention.js'
-import { JavaLock, reference } from './support/java-objects.js'
-import { trackSettled } from './support/pending.js'
+import type { ReadWriteLock } from '../../../src/index.ts'
+import { eventually } from '../../support/eventually.ts'
+import { exclusiveSuite, type LockKind } from './exclusive.suite.ts'
+import { expectSafeContention } from './support/contention.ts'
+import { JavaLock, reference } from './support/java-objects.ts'
+import { trackSettled } from './support/pending.ts'
 import {
   VERY_LONG_MS,
   ITERATION_FACTOR,
   WATCHDOG_MS,
   type TestScope,
   type RedissonFixture,
-} from './support/fixture.js'
+} from './support/fixture.ts'
 
 const WRITE: LockKind = {
   title: 'ReadWriteLock.write and writeLock',

@@ -4,13 +4,13 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect } from 'vitest'
-import type { Holdfast, RedLock } from '../../../src/index.js'
-import { eventually } from '../../support/eventually.js'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { expectSafeContention } from './support/contention.js'
-import { JavaLock, multiReference, onServer, reference } from './support/java-objects.js'
-import { trackSettled } from './support/pending.js'
-import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.js'
+import type { Holdfast, RedLock } from '../../../src/index.ts'
+import { eventually } from '../../support/eventually.ts'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { expectSafeContention } from './support/contention.ts'
+import { JavaLock, multiReference, onServer, reference } from './support/java-objects.ts'
+import { trackSettled } from './support/pending.ts'
+import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.ts'
 
 const SERVER_INDEXES = [0, 1, 2]
 const ALL = [true, true, true]

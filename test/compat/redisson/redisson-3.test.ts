@@ -1,4 +1,4 @@
 import { REDISSON_VERSIONS } from '../../../tools/servers/redisson-peer.mjs'
-import { interopWith } from './suites.js'
+import { interopWith } from './suites.ts'
 
 interopWith(REDISSON_VERSIONS[1])

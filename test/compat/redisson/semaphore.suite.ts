@@ -1,11 +1,11 @@
 /** Tests a plain semaphore shared by Redisson (Java) and Holdfast (Node). */
 import { describe, expect } from 'vitest'
-import type { Semaphore } from '../../../src/index.js'
-import { PeerSemaphore } from '../imitation/semaphore.js'
-import { expectSafeContention } from './support/contention.js'
-import { JavaSemaphore, reference } from './support/java-objects.js'
-import { trackSettled } from './support/pending.js'
-import { VERY_LONG_MS, type TestScope, type RedissonFixture } from './support/fixture.js'
+import type { Semaphore } from '../../../src/index.ts'
+import { PeerSemaphore } from '../imitation/semaphore.ts'
+import { expectSafeContention } from './support/contention.ts'
+import { JavaSemaphore, reference } from './support/java-objects.ts'
+import { trackSettled } from './support/pending.ts'
+import { VERY_LONG_MS, type TestScope, type RedissonFixture } from './support/fixture.ts'
 
 interface Sides {
   readonly java: JavaSemaphore

@@ -1,9 +1,9 @@
 /** Tests a spin lock shared by Redisson (Java) and Holdfast (Node). Waiters poll, and no messages are published. */
 import { describe, expect } from 'vitest'
-import { both, exclusiveSuite, type LockKind } from './exclusive.suite.js'
-import { reference } from './support/java-objects.js'
-import { trackSettled } from './support/pending.js'
-import { VERY_LONG_MS, type RedissonFixture } from './support/fixture.js'
+import { both, exclusiveSuite, type LockKind } from './exclusive.suite.ts'
+import { reference } from './support/java-objects.ts'
+import { trackSettled } from './support/pending.ts'
+import { VERY_LONG_MS, type RedissonFixture } from './support/fixture.ts'
 
 const SPIN: LockKind = {
   title: 'SpinLock and getSpinLock',

@@ -3,15 +3,15 @@
  * step. Tests that use the imitation rely on this equivalence.
  */
 import { describe, expect } from 'vitest'
-import { PeerLatch } from '../imitation/count-down-latch.js'
-import { PeerFairLock } from '../imitation/fair-lock.js'
-import { PeerFencedLock, PeerLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation/lock.js'
-import { PeerPermits } from '../imitation/permit-semaphore.js'
-import { PeerReadWriteLock } from '../imitation/read-write-lock.js'
-import { PeerSemaphore } from '../imitation/semaphore.js'
-import { dump, Recorder, type Step } from '../imitation/snapshot.js'
-import { NO_LEASE } from '../imitation/wire.js'
-import { eventually } from '../../support/eventually.js'
+import { PeerLatch } from '../imitation/count-down-latch.ts'
+import { PeerFairLock } from '../imitation/fair-lock.ts'
+import { PeerFencedLock, PeerLock, PeerNonReentrantLock, PeerSpinLock } from '../imitation/lock.ts'
+import { PeerPermits } from '../imitation/permit-semaphore.ts'
+import { PeerReadWriteLock } from '../imitation/read-write-lock.ts'
+import { PeerSemaphore } from '../imitation/semaphore.ts'
+import { dump, Recorder, type Step } from '../imitation/snapshot.ts'
+import { NO_LEASE } from '../imitation/wire.ts'
+import { eventually } from '../../support/eventually.ts'
 import {
   JavaLatch,
   JavaLock,
@@ -19,9 +19,9 @@ import {
   JavaSemaphore,
   multiReference,
   reference,
-} from './support/java-objects.js'
-import { trackSettled } from './support/pending.js'
-import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.js'
+} from './support/java-objects.ts'
+import { trackSettled } from './support/pending.ts'
+import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.ts'
 
 const OWNER = 'e6f1c3a2-58d4-4c7b-9a83-6b0f0d2c7d11:91'
 const LEASE_MS = 60_000

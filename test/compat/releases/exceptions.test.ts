@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { readPage } from '../../support/manual.js'
-import { BROKEN_BLOCKS, BROKEN_EXAMPLES } from './exceptions.js'
+import { readPage } from '../../support/manual.ts'
+import { BROKEN_BLOCKS, BROKEN_EXAMPLES } from './exceptions.ts'
 
 test("each exception names an upgrade step in this version's section of the changelog", () => {
   const manifest = readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')

@@ -2,9 +2,9 @@
 import { pathToFileURL } from 'node:url'
 import { beforeAll, expect, test } from 'vitest'
 import { ensureRelease, LATEST_RELEASE } from '../../../tools/test/release.mjs'
-import { typeErrorsInManual } from '../../e2e/docs/type-errors.js'
-import { listBlocksUnder } from '../../support/manual.js'
-import { BROKEN_BLOCKS } from './exceptions.js'
+import { typeErrorsInManual } from '../../e2e/docs/type-errors.ts'
+import { listBlocksUnder } from '../../support/manual.ts'
+import { BROKEN_BLOCKS } from './exceptions.ts'
 
 const release = ensureRelease(LATEST_RELEASE)
 const blocks = listBlocksUnder(pathToFileURL(`${release}/`), ['ts', 'js']).filter(

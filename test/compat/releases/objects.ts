@@ -1,6 +1,6 @@
 /** The objects that the tests of releases use, and their options. */
-import type { ExclusiveLock, Holdfast } from '../../../src/index.js'
-import type { Store } from './stores.js'
+import type { ExclusiveLock, Holdfast } from '../../../src/index.ts'
+import type { Store } from './stores.ts'
 
 export const VERY_LONG_MS = 600_000
 export const HELD = { leaseTime: VERY_LONG_MS }

@@ -1,9 +1,9 @@
 /** Checks that the latest release and today's version share the record of a semaphore's `permits` option. */
 import { expect, test } from 'vitest'
-import type { Holdfast } from '../../../src/index.js'
-import { CURRENT, type Library } from './libraries.js'
-import { HELD, newName } from './objects.js'
-import type { Store } from './stores.js'
+import type { Holdfast } from '../../../src/index.ts'
+import { CURRENT, type Library } from './libraries.ts'
+import { HELD, newName } from './objects.ts'
+import type { Store } from './stores.ts'
 
 /** Takes and returns a permit with this option, and resolves to the total. */
 async function totalAfterUse(holdfast: Holdfast, name: string, permits: number): Promise<number> {

@@ -1,9 +1,9 @@
 /** Checks that two versions read and continue each other's run records of `once`. */
 import { expect, test } from 'vitest'
-import type { JobLease } from '../../../src/index.js'
-import type { Library } from './libraries.js'
-import type { Store } from './stores.js'
-import { pastTick } from '../../support/ticks.js'
+import type { JobLease } from '../../../src/index.ts'
+import type { Library } from './libraries.ts'
+import type { Store } from './stores.ts'
+import { pastTick } from '../../support/ticks.ts'
 
 const succeed = ({ tick }: JobLease): number => tick.attempt
 const fail = (): Promise<never> => Promise.reject(new Error('failed'))

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { ensureRuntime } from '../../../tools/servers/runtimes.mjs'
-import { PROGRAM } from './shell.js'
+import { PROGRAM } from './shell.ts'
 
 async function onBun(...argv: readonly string[]) {
   const env = { DO_NOT_TRACK: '1', HOLDFAST_URL: 'memory:' }

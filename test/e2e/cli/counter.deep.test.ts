@@ -3,9 +3,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { IS_FULL_MATRIX } from '../../support/matrix.js'
-import { startHoldfast } from './shell.js'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { IS_FULL_MATRIX } from '../../support/matrix.ts'
+import { startHoldfast } from './shell.ts'
 
 const SHELLS = IS_FULL_MATRIX ? 60 : 24
 const KILL_EVERY = 7

@@ -1,9 +1,9 @@
 /** Tests the CLI with PostgreSQL as the store. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { startPostgres } from '../../support/databases/postgres.js'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import { expectOnePermitFreed } from './free-permit.js'
-import { startHoldfast, holdfast } from './shell.js'
+import { startPostgres } from '../../support/databases/postgres.ts'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import { expectOnePermitFreed } from './free-permit.ts'
+import { startHoldfast, holdfast } from './shell.ts'
 
 let server: DatabaseServer
 beforeAll(async () => {

@@ -1,9 +1,9 @@
 /** Tests leader succession between `holdfast elect` processes. */
 import { randomUUID } from 'node:crypto'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { eventually } from '../../support/eventually.js'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { startHoldfast, type RunningProcess } from './shell.js'
+import { eventually } from '../../support/eventually.ts'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { startHoldfast, type RunningProcess } from './shell.ts'
 
 let server: RedisServer
 beforeAll(async () => {

@@ -1,8 +1,8 @@
 /** Runs in this process on fake timers, because a waiter that is paused during the expiry cannot notice it. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { connect } from 'holdfast'
-import { waitForLatch } from '../../../cli/src/commands/latch.js'
-import { collectEvents } from '../../contract/events.js'
+import { waitForLatch } from '../../../cli/src/commands/latch.ts'
+import { collectEvents } from '../../contract/events.ts'
 
 test('`holdfast latch wait` exits with 1 if the latch expires', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance', 'Date'] })

@@ -1,8 +1,8 @@
 /** What the waiting commands say about a store that keeps failing. They stay silent for 30 s, so one test has them all. */
 import { expect, test } from 'vitest'
-import { eventually } from '../../support/eventually.js'
-import { startRedis } from '../../support/server.js'
-import { onTerminal, startHoldfast } from './shell.js'
+import { eventually } from '../../support/eventually.ts'
+import { startRedis } from '../../support/server.ts'
+import { onTerminal, startHoldfast } from './shell.ts'
 
 const WARNING = /^holdfast: Still trying: .*OOM/gm
 

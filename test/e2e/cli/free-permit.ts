@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
-import { connect } from '../../../src/index.js'
-import { holdfast } from './shell.js'
+import { connect } from '../../../src/index.ts'
+import { holdfast } from './shell.ts'
 
 /** Frees one of two permits by the id that `show` prints, and checks that the other is still held. */
 export async function expectOnePermitFreed(url: string): Promise<void> {

@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { startRedis } from '../../support/server.js'
-import { delayStartUntil, HANG_AT_START, REPORT_WAIT, startAfter } from './preload.js'
+import { startRedis } from '../../support/server.ts'
+import { delayStartUntil, HANG_AT_START, REPORT_WAIT, startAfter } from './preload.ts'
 
 test('run and elect release the lock and exit with 70 if their guardian does not start', async () => {
   await using server = await startRedis()

@@ -1,9 +1,9 @@
 /** Tests `holdfast run --at` in an outage that begins as the command ends. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import { startProxy } from '../../support/proxy.js'
-import { startRedis } from '../../support/server.js'
-import { holdfast, startHoldfast, type RunningProcess } from './shell.js'
+import { startProxy } from '../../support/proxy.ts'
+import { startRedis } from '../../support/server.ts'
+import { holdfast, startHoldfast, type RunningProcess } from './shell.ts'
 
 /** Longer than `once` waits for the record (10 s), and than a release and `close()` would take after that. */
 const OUTAGE_MS = 20_000

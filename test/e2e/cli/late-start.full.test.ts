@@ -1,8 +1,8 @@
 /** Tests a scheduled `holdfast run` whose store is down before it connects. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { startRedis } from '../../support/server.js'
-import { holdfast, startHoldfast } from './shell.js'
+import { startRedis } from '../../support/server.ts'
+import { holdfast, startHoldfast } from './shell.ts'
 
 const HOURLY = ['run', 'report', '--every', '1h']
 const ECHO = ['-c', 'echo "$HOLDFAST_TICK"']

@@ -1,9 +1,9 @@
 /** NODE_OPTIONS is meant for the command, but Node applies it to `holdfast` too. */
 import { randomUUID } from 'node:crypto'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { startAfter } from './preload.js'
-import { importOption, PROGRAM, startInNewSession, type RunningProcess } from './shell.js'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { startAfter } from './preload.ts'
+import { importOption, PROGRAM, startInNewSession, type RunningProcess } from './shell.ts'
 
 let server: RedisServer
 beforeAll(async () => {

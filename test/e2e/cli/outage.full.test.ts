@@ -1,8 +1,8 @@
 /** Tests the polling commands, wait and top, during a server outage. */
 import { expect, test } from 'vitest'
-import { eventually } from '../../support/eventually.js'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { startHoldfast, holdfast, onTerminal, type RunningProcess } from './shell.js'
+import { eventually } from '../../support/eventually.ts'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { startHoldfast, holdfast, onTerminal, type RunningProcess } from './shell.ts'
 
 const RETRY_MESSAGE = 'Trying again'
 

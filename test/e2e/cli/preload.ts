@@ -1,5 +1,5 @@
 /** Helpers that run a test's code inside `holdfast` or its guardian. */
-import { importOption, PROGRAM, startInNewSession, type RunningProcess } from './shell.js'
+import { importOption, PROGRAM, startInNewSession, type RunningProcess } from './shell.ts'
 
 /** Returns a shell statement that makes `holdfast` run this code at startup. */
 export function preload(code: string): string {

@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { eventually } from '../../support/eventually.js'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { isAlive, PROGRAM, startInNewSession, type RunningProcess } from './shell.js'
+import { eventually } from '../../support/eventually.ts'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { isAlive, PROGRAM, startInNewSession, type RunningProcess } from './shell.ts'
 
 const HOLDFAST = `"${process.execPath}" "${PROGRAM}"`
 const SCRIPTS = {

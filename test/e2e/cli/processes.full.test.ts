@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, onTestFinished, test } from 'vitest'
-import { isAwaitedBy } from '../../../cli/src/running/processes.js'
+import { isAwaitedBy } from '../../../cli/src/running/processes.ts'
 
 /** Starts `cat` in a new session and sleeps in `sigwait` until it ends, as dumb-init does. */
 const INIT = `

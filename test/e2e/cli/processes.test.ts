@@ -8,8 +8,8 @@ import {
   identifyLeader,
   signalAll,
   signalGroup,
-} from '../../../cli/src/running/processes.js'
-import { requireLinux } from '../../support/requirements.js'
+} from '../../../cli/src/running/processes.ts'
+import { requireLinux } from '../../support/requirements.ts'
 
 test('isPidReused detects a reused pid by its start time', async () => {
   requireLinux()

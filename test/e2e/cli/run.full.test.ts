@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { startHoldfast, startInNewSession, holdfast, PROGRAM } from './shell.js'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { startHoldfast, startInNewSession, holdfast, PROGRAM } from './shell.ts'
 
 let server: RedisServer
 let url: string

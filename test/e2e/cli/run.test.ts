@@ -1,7 +1,7 @@
 /** Tests the basics of `holdfast run`: the command's input, output and exit code, and a busy lock. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { startHoldfast, holdfast } from './shell.js'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { startHoldfast, holdfast } from './shell.ts'
 
 let server: RedisServer
 let url: string

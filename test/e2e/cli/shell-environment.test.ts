@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
-import { ENV_PROGRAM, shellEnvironment } from '../../../cli/src/running/shell-environment.js'
-import { requireLinux } from '../../support/requirements.js'
+import { ENV_PROGRAM, shellEnvironment } from '../../../cli/src/running/shell-environment.ts'
+import { requireLinux } from '../../support/requirements.ts'
 
 const VARIABLES = { 'mail.password': 'a secret', 'api-key': `'"$HOME\\ #\n`, 'a b': '', IFS: 'x' }
 

@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { onTestFinished } from 'vitest'
-import { eventually } from '../../support/eventually.js'
-import { requireLinux } from '../../support/requirements.js'
+import { eventually } from '../../support/eventually.ts'
+import { requireLinux } from '../../support/requirements.ts'
 
 /** The path of the CLI script built by `npm run build`. */
 export const PROGRAM: string = fileURLToPath(new URL('../../../cli/dist/holdfast.js', import.meta.url))

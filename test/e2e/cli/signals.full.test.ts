@@ -5,9 +5,9 @@ import { readFileSync, readlinkSync } from 'node:fs'
 import { createServer, type AddressInfo } from 'node:net'
 import { constants } from 'node:os'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { eventually } from '../../support/eventually.js'
-import { readPage } from '../../support/manual.js'
-import { startRedis, type RedisServer } from '../../support/server.js'
+import { eventually } from '../../support/eventually.ts'
+import { readPage } from '../../support/manual.ts'
+import { startRedis, type RedisServer } from '../../support/server.ts'
 import {
   startHoldfast,
   isAlive,
@@ -15,7 +15,7 @@ import {
   PROGRAM,
   startInNewSession,
   type RunningProcess,
-} from './shell.js'
+} from './shell.ts'
 
 const section = readPage('docs/reference/cli-processes.md').section('Signals')
 const heads = section.find(/^\| (signal .*)/m).split(/ *\| */)

@@ -1,12 +1,12 @@
 import { execFileSync } from 'node:child_process'
 import { stripVTControlCharacters } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { formatTable } from '../../../cli/src/output/table.js'
-import { quoted } from '../../../cli/src/output/text.js'
-import { requireLinux } from '../../support/requirements.js'
-import { TS_LOADER } from '../../support/ts-loader.js'
-import { lockFileForTest } from '../../stores/sql/sqlite/lock-file.js'
-import { onTerminal } from './shell.js'
+import { formatTable } from '../../../cli/src/output/table.ts'
+import { quoted } from '../../../cli/src/output/text.ts'
+import { requireLinux } from '../../support/requirements.ts'
+import { TS_LOADER } from '../../support/ts-loader.ts'
+import { lockFileForTest } from '../../stores/sql/sqlite/lock-file.ts'
+import { onTerminal } from './shell.ts'
 
 test('a table lines up wide characters, combining marks and escaped ones', () => {
   const rows = ['注文:1', 'e\u0301', '🔒', 'a\n'].map((name) => [name, 'lock'])

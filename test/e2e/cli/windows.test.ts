@@ -1,7 +1,7 @@
 /** Runs the CLI with `process.platform` set to that of Windows. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { importOption, PROGRAM, startInNewSession } from './shell.js'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { importOption, PROGRAM, startInNewSession } from './shell.ts'
 
 const AS_WINDOWS = importOption("Object.defineProperty(process, 'platform', { value: 'win32' })")
 

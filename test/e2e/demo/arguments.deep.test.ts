@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { readArguments, UsageError } from '../../../demo/arguments.js'
-import { runDemo } from './run-demo.js'
+import { readArguments, UsageError } from '../../../demo/arguments.ts'
+import { runDemo } from './run-demo.ts'
 
 describe("the demo's command line", () => {
   it('applies the defaults when no argument is given', () => {

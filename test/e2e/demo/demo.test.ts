@@ -1,8 +1,8 @@
 import { beforeAll, describe, expect, it } from 'vitest'
 import { ensureRedisServer } from '../../../tools/servers/redis-server.mjs'
-import { RespConnection } from '../../support/resp-connection.js'
-import { isAlive, runDemo, workerPids, type DemoResult } from './run-demo.js'
-import { expectCounts, expectTurns, SHORT } from './assertions.js'
+import { RespConnection } from '../../support/resp-connection.ts'
+import { isAlive, runDemo, workerPids, type DemoResult } from './run-demo.ts'
+import { expectCounts, expectTurns, SHORT } from './assertions.ts'
 
 describe('the demo on a private Redis', { timeout: 60_000 }, () => {
   let run: DemoResult

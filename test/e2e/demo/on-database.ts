@@ -1,9 +1,9 @@
 /** Runs the demo with `--url` on a SQL database. */
 import { describe, expect, it } from 'vitest'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import type { RunQuery } from '../../support/databases/server.suite.js'
-import { runDemo } from './run-demo.js'
-import { expectCounts, expectTurns, SHORT } from './assertions.js'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import type { RunQuery } from '../../support/databases/server.suite.ts'
+import { runDemo } from './run-demo.ts'
+import { expectCounts, expectTurns, SHORT } from './assertions.ts'
 
 const TABLES = "SELECT count(*) AS tables FROM information_schema.tables WHERE table_name LIKE 'holdfast%'"
 

@@ -2,7 +2,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { TS_LOADER } from '../../support/ts-loader.js'
+import { TS_LOADER } from '../../support/ts-loader.ts'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 

@@ -2,10 +2,10 @@
 import { writeFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { freePort } from '../../support/ports.js'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { isAlive, runDemo, startDemo, workerPids } from './run-demo.js'
-import { expectCounts, expectTurns, SHORT } from './assertions.js'
+import { freePort } from '../../support/ports.ts'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { isAlive, runDemo, startDemo, workerPids } from './run-demo.ts'
+import { expectCounts, expectTurns, SHORT } from './assertions.ts'
 
 describe('the demo on an existing Redis', { timeout: 60_000 }, () => {
   let server: RedisServer

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { startRedis } from '../../support/server.js'
-import { runDemo } from './run-demo.js'
+import { startRedis } from '../../support/server.ts'
+import { runDemo } from './run-demo.ts'
 
 it(
   'each failure scenario in the demo breaks a plain SET NX lock but not a Holdfast lock',

@@ -4,10 +4,10 @@ import { runInThisContext } from 'node:vm'
 import { transformSync } from 'esbuild'
 import pg from 'pg'
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
-import { connect, isHoldfastError, type Holdfast } from '../../../src/index.js'
-import { startPostgres } from '../../support/databases/postgres.js'
-import { eventuallySlow } from '../../support/eventually.js'
-import { readPage } from '../../support/manual.js'
+import { connect, isHoldfastError, type Holdfast } from '../../../src/index.ts'
+import { startPostgres } from '../../support/databases/postgres.ts'
+import { eventuallySlow } from '../../support/eventually.ts'
+import { readPage } from '../../support/manual.ts'
 
 const page = readPage('docs/recipes/advisory-locks.md')
 const compile = (containing: string): string => transformSync(page.block(containing), { loader: 'ts' }).code

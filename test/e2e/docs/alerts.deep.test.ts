@@ -8,12 +8,12 @@ import { promisify } from 'node:util'
 import { PrometheusExporter, PrometheusSerializer } from '@opentelemetry/exporter-prometheus'
 import { MeterProvider } from '@opentelemetry/sdk-metrics'
 import { expect, onTestFinished, test } from 'vitest'
-import { ManualClock } from '../../../src/index.js'
-import { observeLocks } from '../../../src/otel/index.js'
-import { pause } from '../../../src/util/clock.js'
+import { ManualClock } from '../../../src/index.ts'
+import { observeLocks } from '../../../src/otel/index.ts'
+import { pause } from '../../../src/util/clock.ts'
 import { ensurePromtool } from '../../../tools/servers/prometheus.mjs'
-import { samplesOf } from '../../unit/otel/exposition.js'
-import { inMemory } from '../../unit/otel/metrics-collector.js'
+import { samplesOf } from '../../unit/otel/exposition.ts'
+import { inMemory } from '../../unit/otel/metrics-collector.ts'
 
 const SCRAPE_MINUTES = 5
 const SCRAPES_PER_HOUR = 60 / SCRAPE_MINUTES

@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { readPage } from '../../support/manual.js'
+import { readPage } from '../../support/manual.ts'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const page = readPage('docs/design/architecture.md').text

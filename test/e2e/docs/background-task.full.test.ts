@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import cron from 'node-cron'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { connect } from '../../../src/index.js'
-import { engineOf } from '../../compat/releases/libraries.js'
-import { Gate } from '../../contract/concurrency.js'
+import { connect } from '../../../src/index.ts'
+import { engineOf } from '../../compat/releases/libraries.ts'
+import { Gate } from '../../contract/concurrency.ts'
 
 test('a claim that is answered after the task has given up does not block later ticks', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-cron-'))

@@ -1,7 +1,7 @@
 /** Checks docs/reference/metrics.md against the event types in src/diagnostics.ts. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { readPage } from '../../support/manual.js'
+import { readPage } from '../../support/manual.ts'
 
 const page = readPage('docs/reference/metrics.md')
 const source = readFileSync(new URL('../../../src/diagnostics.ts', import.meta.url), 'utf8')

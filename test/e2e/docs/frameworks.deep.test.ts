@@ -6,9 +6,9 @@ import { runInThisContext } from 'node:vm'
 import { transformSync } from 'esbuild'
 import express, { type RequestHandler } from 'express'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { ClosedError, connect, isHoldfastError, ManualClock, type Holdfast } from '../../../src/index.js'
-import { Gate } from '../../contract/concurrency.js'
-import { readPage } from '../../support/manual.js'
+import { ClosedError, connect, isHoldfastError, ManualClock, type Holdfast } from '../../../src/index.ts'
+import { Gate } from '../../contract/concurrency.ts'
+import { readPage } from '../../support/manual.ts'
 
 const wrapper = readPage('docs/recipes/frameworks.md').block('const underLock')
 // The second recipe adds a route to the first, before its error handler.

@@ -4,8 +4,8 @@ import { inspect } from 'node:util'
 import { runInNewContext } from 'node:vm'
 import { transformSync } from 'esbuild'
 import { expect, onTestFinished, test } from 'vitest'
-import { connect, ManualClock } from '../../../src/index.js'
-import { readPage } from '../../support/manual.js'
+import { connect, ManualClock } from '../../../src/index.ts'
+import { readPage } from '../../support/manual.ts'
 
 const [recipe] = readPage('docs/recipes/oauth-tokens.md').blocks('ts')
 const { code } = transformSync(recipe.replace('export ', ''), { loader: 'ts' })

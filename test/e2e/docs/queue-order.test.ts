@@ -6,10 +6,10 @@ import { Queue, Worker, type Job } from 'bullmq'
 import { transformSync } from 'esbuild'
 import { Redis } from 'ioredis'
 import { expect, onTestFinished, test } from 'vitest'
-import { connect } from '../../../src/index.js'
-import { eventually } from '../../support/eventually.js'
-import { readPage } from '../../support/manual.js'
-import { startRedis } from '../../support/server.js'
+import { connect } from '../../../src/index.ts'
+import { eventually } from '../../support/eventually.ts'
+import { readPage } from '../../support/manual.ts'
+import { startRedis } from '../../support/server.ts'
 
 interface Recipe {
   readonly submit: (customer: string, body: string) => Promise<void>

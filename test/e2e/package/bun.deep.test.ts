@@ -1,3 +1,3 @@
-import { smokeTest } from './runtimes.suite.js'
+import { smokeTest } from './runtimes.suite.ts'
 
 smokeTest('bun', ['--no-install'])

@@ -1,6 +1,6 @@
-import { IS_FULL_MATRIX } from '../../support/matrix.js'
-import { ESBUILD_CJS, ESBUILD_ESM, ROLLUP, VITE, WEBPACK } from './bundlers.js'
-import { minified, plain, testBundles } from './bundlers.suite.js'
+import { IS_FULL_MATRIX } from '../../support/matrix.ts'
+import { ESBUILD_CJS, ESBUILD_ESM, ROLLUP, VITE, WEBPACK } from './bundlers.ts'
+import { minified, plain, testBundles } from './bundlers.suite.ts'
 
 // The slower bundlers get one of the two cases by default. webpack and Rollup both minify with Terser.
 const slowCases = IS_FULL_MATRIX ? [plain(WEBPACK), minified(ROLLUP), plain(VITE)] : []

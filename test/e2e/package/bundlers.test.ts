@@ -1,4 +1,4 @@
-import { ESBUILD_ESM } from './bundlers.js'
-import { minified, testBundles } from './bundlers.suite.js'
+import { ESBUILD_ESM } from './bundlers.ts'
+import { minified, testBundles } from './bundlers.suite.ts'
 
 testBundles([minified(ESBUILD_ESM)])

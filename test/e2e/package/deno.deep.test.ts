@@ -1,4 +1,4 @@
-import { smokeTest } from './runtimes.suite.js'
+import { smokeTest } from './runtimes.suite.ts'
 
 const args = ['run', '--cached-only', '--allow-read', '--allow-write=.', '--allow-env', '--allow-sys']
 

@@ -1,3 +1,3 @@
-import { examples } from './examples.js'
+import { examples } from './examples.ts'
 
 examples('rest')

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { EXAMPLES } from '../../../tools/test/examples.mjs'
-import { examples } from './examples.js'
+import { examples } from './examples.ts'
 
 examples('sample')
 

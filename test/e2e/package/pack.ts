@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestProject } from 'vitest/node'
-import { run } from './run.js'
+import { run } from './run.ts'
 
 declare module 'vitest' {
   interface ProvidedContext {

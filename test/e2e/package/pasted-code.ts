@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { transformSync } from 'esbuild'
 import { expect, onTestFinished } from 'vitest'
-import { readPage } from '../../support/manual.js'
-import { root } from './consumer.js'
+import { readPage } from '../../support/manual.ts'
+import { root } from './consumer.ts'
 
 export type Replacement = readonly [from: string | RegExp, to: string]
 

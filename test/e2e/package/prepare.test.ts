@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } fr
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
-import { root } from './consumer.js'
+import { root } from './consumer.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-prepare-'))
 afterAll(() => {

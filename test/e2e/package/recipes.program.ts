@@ -5,7 +5,7 @@
 import { EventEmitter, once } from 'node:events'
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import type * as Package from '../../../src/index.js'
+import type * as Package from '../../../src/index.ts'
 
 const [recipeUrl = '', address = ''] = process.argv.slice(2)
 const { connect } = createRequire(recipeUrl)('holdfast') as typeof Package

@@ -1,8 +1,8 @@
 /** Starts the program of docs/objects/red-locks.md while some of its three servers cannot be used. */
 import { expect, onTestFinished, test } from 'vitest'
-import { readPage } from '../../support/manual.js'
-import { startRedis } from '../../support/server.js'
-import { startPasted } from './pasted-code.js'
+import { readPage } from '../../support/manual.ts'
+import { startRedis } from '../../support/server.ts'
+import { startPasted } from './pasted-code.ts'
 
 const PROGRAM = `${readPage('docs/objects/red-locks.md').block('.redLock(')}
 function sendReport() { console.log('sent') }`

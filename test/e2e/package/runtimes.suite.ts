@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { ensureRuntime } from '../../../tools/servers/runtimes.mjs'
-import { startRedis } from '../../support/server.js'
-import { PackedPackage } from './consumer.js'
+import { startRedis } from '../../support/server.ts'
+import { PackedPackage } from './consumer.ts'
 
 const STEPS = ['exclusion', 'nesting', 'renewal', 'loss', 'singleFlight']
 /** Keeps the runtimes from contacting their makers. */

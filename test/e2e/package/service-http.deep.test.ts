@@ -5,10 +5,10 @@ import { get as getSecurely } from 'node:https'
 import { buffer, text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import { makeCertificates } from '../../support/access.js'
-import { freePort } from '../../support/ports.js'
-import { startRedis } from '../../support/server.js'
-import { HTTP_SERVER, paste, replaceIn, serviceOf, startPasted, type Replacement } from './pasted-code.js'
+import { makeCertificates } from '../../support/access.ts'
+import { freePort } from '../../support/ports.ts'
+import { startRedis } from '../../support/server.ts'
+import { HTTP_SERVER, paste, replaceIn, serviceOf, startPasted, type Replacement } from './pasted-code.ts'
 
 const SIZE = 20_000_000
 const APPLICATION = `

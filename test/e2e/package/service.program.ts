@@ -8,7 +8,7 @@ import { subscribe } from 'node:diagnostics_channel'
 import { appendFileSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Holdfast } from '../../../src/index.js'
+import type { Holdfast } from '../../../src/index.ts'
 
 /** The service's instance, which the test makes global. */
 declare const holdfast: Holdfast

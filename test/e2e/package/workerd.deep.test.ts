@@ -4,8 +4,8 @@ import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import { expect, test } from 'vitest'
 import { ensureRuntime } from '../../../tools/servers/runtimes.mjs'
-import { startRedis } from '../../support/server.js'
-import { PackedPackage } from './consumer.js'
+import { startRedis } from '../../support/server.ts'
+import { PackedPackage } from './consumer.ts'
 
 /** `workerd test` calls the handler `test`, and fails if it throws. */
 const WORKER = `

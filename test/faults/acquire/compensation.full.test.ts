@@ -3,13 +3,13 @@
  * sent.
  */
 import { describe, expect, test } from 'vitest'
-import { ManualClock, type Holdfast } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { eventually } from '../../support/eventually.js'
-import type { Proxy, Request } from '../../support/proxy.js'
-import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { markHandled, IDLE, untilSettled, untilCompensated } from '../support/helpers.js'
-import { answers, sends, loadScripts } from '../support/requests.js'
+import { ManualClock, type Holdfast } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import type { Proxy, Request } from '../../support/proxy.ts'
+import { openFixture, type RedisFixture } from '../support/fixture.ts'
+import { markHandled, IDLE, untilSettled, untilCompensated } from '../support/helpers.ts'
+import { answers, sends, loadScripts } from '../support/requests.ts'
 
 simulateEachTest()
 

@@ -1,8 +1,8 @@
 /** Error messages for a lease time shorter than the round trip, and for an unreachable server. */
 import { expect, test } from 'vitest'
-import type { Holdfast, Lease } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { openFixture } from '../support/fixture.js'
+import type { Holdfast, Lease } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { openFixture } from '../support/fixture.ts'
 
 simulateEachTest()
 

@@ -1,19 +1,19 @@
 /** Acquires whose reply is lost, so that they run twice or succeed after the caller has given up. */
 import { describe, expect, test } from 'vitest'
-import { UnavailableError } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
+import { UnavailableError } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
 import {
   NODE_REDIS_5,
   NODE_REDIS_6,
   IOREDIS_5,
   IOREDIS_6,
   open,
-} from '../../stores/redis/clients/variants.js'
-import { eventually } from '../../support/eventually.js'
-import type { Reply, Request } from '../../support/proxy.js'
-import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { untilConnected } from '../support/helpers.js'
-import { sends } from '../support/requests.js'
+} from '../../stores/redis/clients/variants.ts'
+import { eventually } from '../../support/eventually.ts'
+import type { Reply, Request } from '../../support/proxy.ts'
+import { openFixture, type RedisFixture } from '../support/fixture.ts'
+import { untilConnected } from '../support/helpers.ts'
+import { sends } from '../support/requests.ts'
 
 simulateEachTest()
 

@@ -1,12 +1,12 @@
 /** Node runs timers before it reads sockets, so a stall of the event loop must not be blamed on the server. */
 import { describe, expect, test, vi } from 'vitest'
-import { connect, RedisGuard, type Holdfast } from '../../../src/index.js'
-import { currentSimulation } from '../../sim/core/simulation.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { eventually } from '../../support/eventually.js'
-import { startProxy } from '../../support/proxy.js'
-import { openFixture } from '../support/fixture.js'
-import { openServers } from '../support/servers.js'
+import { connect, RedisGuard, type Holdfast } from '../../../src/index.ts'
+import { currentSimulation } from '../../sim/core/simulation.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { startProxy } from '../../support/proxy.ts'
+import { openFixture } from '../support/fixture.ts'
+import { openServers } from '../support/servers.ts'
 
 const NAME = 'orders:42'
 

@@ -1,11 +1,11 @@
 /** Races between the statement for a busy semaphore on PostgreSQL and the other writes to its row. */
 import { expect, onTestFinished, vi } from 'vitest'
-import { newDelivery } from '../../../src/engine/engine.js'
-import type { PermitsOperation } from '../../../src/engine/operations.js'
-import type { Holdfast } from '../../../src/index.js'
-import { BusySemaphores } from '../../../src/stores/sql/rows/busy-semaphores.js'
-import { engineOf } from '../../contract/latency-environment.js'
-import type { Race } from './races.js'
+import { newDelivery } from '../../../src/engine/engine.ts'
+import type { PermitsOperation } from '../../../src/engine/operations.ts'
+import type { Holdfast } from '../../../src/index.ts'
+import { BusySemaphores } from '../../../src/stores/sql/rows/busy-semaphores.ts'
+import { engineOf } from '../../contract/latency-environment.ts'
+import type { Race } from './races.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -4,9 +4,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { eventually, eventuallySlow } from '../../support/eventually.js'
-import { openFixtureForEachTest } from './each-test.js'
-import type { DatabaseProfile, DatabaseFixture } from './fixture.js'
+import { eventually, eventuallySlow } from '../../support/eventually.ts'
+import { openFixtureForEachTest } from './each-test.ts'
+import type { DatabaseProfile, DatabaseFixture } from './fixture.ts'
 
 /** Declares the connection tests for one database. On PostgreSQL they are simulated. */
 export function connectionFaults(profile: DatabaseProfile): void {

@@ -1,10 +1,10 @@
 /** Runs the tests of a shared suite simulated on PostgreSQL, and on real time on MySQL and MariaDB. */
 import { afterEach, beforeEach } from 'vitest'
-import { startForSuite } from '../../contract/servers.js'
-import { currentProcess } from '../../sim/core/process.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { SimulatedPostgres, startPostgresForSimulation } from '../../sim/stores/postgres.js'
-import { type DatabaseFixture, type DatabaseProfile, openFixtureOn, POSTGRES } from './fixture.js'
+import { startForSuite } from '../../contract/servers.ts'
+import { currentProcess } from '../../sim/core/process.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { SimulatedPostgres, startPostgresForSimulation } from '../../sim/stores/postgres.ts'
+import { type DatabaseFixture, type DatabaseProfile, openFixtureOn, POSTGRES } from './fixture.ts'
 
 /**
  * Starts a server for the enclosing file or `describe` block, and calls `onOpen` with a new fixture before each test.

@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { onTestFinished } from 'vitest'
-import type { HoldfastEvents } from '../../../src/index.js'
+import type { HoldfastEvents } from '../../../src/index.ts'
 
 /** Records the events of a diagnostics channel until the test finishes. */
 export function recordEvents<N extends keyof HoldfastEvents>(name: N): HoldfastEvents[N][] {

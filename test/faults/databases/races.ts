@@ -4,15 +4,15 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { newDelivery } from '../../../src/engine/engine.js'
+import { newDelivery } from '../../../src/engine/engine.ts'
 import {
   runNameOf,
   tickNameOf,
   type RecordReplace,
   type TickClaim,
-} from '../../../src/engine/operations/tick.js'
-import { connect, type Holdfast, type HoldfastOptions } from '../../../src/index.js'
-import { engineOf } from '../../contract/latency-environment.js'
+} from '../../../src/engine/operations/tick.ts'
+import { connect, type Holdfast, type HoldfastOptions } from '../../../src/index.ts'
+import { engineOf } from '../../contract/latency-environment.ts'
 
 const HOUR_MS = 3_600_000
 

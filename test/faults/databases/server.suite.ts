@@ -1,7 +1,7 @@
 /** Servers that lack the table, restrict the user, become read-only or are killed. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { eventually } from '../../support/eventually.js'
-import { type DatabaseProfile, openFixture, type DatabaseFixture } from './fixture.js'
+import { eventually } from '../../support/eventually.ts'
+import { type DatabaseProfile, openFixture, type DatabaseFixture } from './fixture.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -1,8 +1,8 @@
 /** Unusual server and pool settings must not affect locks. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import type { Holdfast } from '../../../src/index.js'
-import { CriticalSection } from './critical-section.js'
-import { type DatabaseProfile, openFixture, type DatabaseFixture } from './fixture.js'
+import type { Holdfast } from '../../../src/index.ts'
+import { CriticalSection } from './critical-section.ts'
+import { type DatabaseProfile, openFixture, type DatabaseFixture } from './fixture.ts'
 
 /** Names that a text column with a common collation would treat as equal, or reject. */
 const NAMES = ['a', 'A', 'é', 'e', 'x', 'x ', 'x\0', 'n'.repeat(1_024), `${'n'.repeat(1_023)}m`]

@@ -1,11 +1,11 @@
 /** Races between two updates of a lock's waitlist on PostgreSQL. */
 import { expect } from 'vitest'
-import { newDelivery } from '../../../src/engine/engine.js'
-import type { WaitlistUpdate } from '../../../src/engine/operations.js'
-import type { Holdfast } from '../../../src/index.js'
-import { isContended } from '../../../src/stores/sql/connections/errors.js'
-import { engineOf } from '../../contract/latency-environment.js'
-import type { Race } from './races.js'
+import { newDelivery } from '../../../src/engine/engine.ts'
+import type { WaitlistUpdate } from '../../../src/engine/operations.ts'
+import type { Holdfast } from '../../../src/index.ts'
+import { isContended } from '../../../src/stores/sql/connections/errors.ts'
+import { engineOf } from '../../contract/latency-environment.ts'
+import type { Race } from './races.ts'
 
 type Update = readonly [event: WaitlistUpdate['event'], waiter: string]
 

@@ -3,13 +3,13 @@
  * reaches the server after newer commands, and must have no effect.
  */
 import { describe, expect, test } from 'vitest'
-import type { Holdfast, HoldfastOptions, Lease } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { eventually } from '../../support/eventually.js'
-import type { Proxy } from '../../support/proxy.js'
-import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { markHandled, untilMoreEvents, ttl } from '../support/helpers.js'
-import { sends, loadScripts, type Step } from '../support/requests.js'
+import type { Holdfast, HoldfastOptions, Lease } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import type { Proxy } from '../../support/proxy.ts'
+import { openFixture, type RedisFixture } from '../support/fixture.ts'
+import { markHandled, untilMoreEvents, ttl } from '../support/helpers.ts'
+import { sends, loadScripts, type Step } from '../support/requests.ts'
 
 simulateEachTest()
 

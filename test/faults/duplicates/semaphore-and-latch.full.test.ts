@@ -1,12 +1,12 @@
 /** Semaphore and latch commands that run twice, late, or after the caller has given up, and their cost. */
 import { describe, expect, test } from 'vitest'
-import * as scripts from '../../../src/stores/redis/scripts.js'
-import type { CountDownLatch, Holdfast, HoldfastOptions, Semaphore } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { eventually } from '../../support/eventually.js'
-import type { Proxy, Reply, Request } from '../../support/proxy.js'
-import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { markHandled, IDLE, untilCompensated } from '../support/helpers.js'
+import * as scripts from '../../../src/stores/redis/scripts.ts'
+import type { CountDownLatch, Holdfast, HoldfastOptions, Semaphore } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import type { Proxy, Reply, Request } from '../../support/proxy.ts'
+import { openFixture, type RedisFixture } from '../support/fixture.ts'
+import { markHandled, IDLE, untilCompensated } from '../support/helpers.ts'
 
 simulateEachTest()
 

@@ -1,10 +1,10 @@
 /** Failovers and partitions of a primary with replicas. */
 import { expect, test } from 'vitest'
-import type { Endpoint } from '../../contract/topologies.js'
-import { eventually } from '../../support/eventually.js'
-import { startReplicas, type Replicas } from '../../support/replicas.js'
-import type { RedisServer } from '../../support/server.js'
-import { HoldfastGroup, LIBRARIES } from '../support/clients.js'
+import type { Endpoint } from '../../contract/topologies.ts'
+import { eventually } from '../../support/eventually.ts'
+import { startReplicas, type Replicas } from '../../support/replicas.ts'
+import type { RedisServer } from '../../support/server.ts'
+import { HoldfastGroup, LIBRARIES } from '../support/clients.ts'
 
 /** Returns the endpoint of the current primary. Tests redirect it, as a DNS change would. */
 function entryOf(servers: Replicas): Endpoint {

@@ -1,12 +1,12 @@
 /** The number of commands that fair lock waiters send. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { IOREDIS_6, NODE_REDIS_6, open } from '../../stores/redis/clients/variants.js'
-import { eventually } from '../../support/eventually.js'
-import { openFixture } from '../support/fixture.js'
-import { OTHER_OWNER } from '../support/helpers.js'
-import { loadScripts } from '../support/requests.js'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { IOREDIS_6, NODE_REDIS_6, open } from '../../stores/redis/clients/variants.ts'
+import { eventually } from '../../support/eventually.ts'
+import { openFixture } from '../support/fixture.ts'
+import { OTHER_OWNER } from '../support/helpers.ts'
+import { loadScripts } from '../support/requests.ts'
 
 simulateEachTest()
 

@@ -1,10 +1,10 @@
 /** Fair lock queues shared by several processes, some of which are killed. */
 import { describe, expect, test } from 'vitest'
-import type { SimProcess } from '../../sim/core/process.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { eventually } from '../../support/eventually.js'
-import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { SHORT_LEASE_MS } from '../support/helpers.js'
+import type { SimProcess } from '../../sim/core/process.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { openFixture, type RedisFixture } from '../support/fixture.ts'
+import { SHORT_LEASE_MS } from '../support/helpers.ts'
 
 simulateEachTest()
 

@@ -1,12 +1,12 @@
 /** The fair lock queue: deadlines, lost entries and lost replies. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import type { FairLock, HoldfastOptions } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { eventually } from '../../support/eventually.js'
-import { channelOf, openFixture, trackSettled, type RedisFixture } from '../support/fixture.js'
-import { markHandled, IDLE, untilCompensated, untilSubscribed, untilConnected } from '../support/helpers.js'
-import { answers, sends, loadScripts } from '../support/requests.js'
+import type { FairLock, HoldfastOptions } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { channelOf, openFixture, trackSettled, type RedisFixture } from '../support/fixture.ts'
+import { markHandled, IDLE, untilCompensated, untilSubscribed, untilConnected } from '../support/helpers.ts'
+import { answers, sends, loadScripts } from '../support/requests.ts'
 
 simulateEachTest()
 

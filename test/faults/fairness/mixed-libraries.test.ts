@@ -3,8 +3,8 @@
  * would.
  */
 import { test } from 'vitest'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { expectNoStarvation, openPair, countTurns } from '../support/fairness.js'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { expectNoStarvation, openPair, countTurns } from '../support/fairness.ts'
 
 simulateEachTest()
 

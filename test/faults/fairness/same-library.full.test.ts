@@ -1,9 +1,9 @@
 /** Two Holdfast instances on the same client library must share each kind of object fairly. */
 import { test } from 'vitest'
-import type { Holdfast } from '../../../src/index.js'
-import { LONG_MEMBER_TIMEOUT } from '../../contract/harness.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { expectNoStarvation, openPair, countTurns, type Exclusive } from '../support/fairness.js'
+import type { Holdfast } from '../../../src/index.ts'
+import { LONG_MEMBER_TIMEOUT } from '../../contract/harness.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { expectNoStarvation, openPair, countTurns, type Exclusive } from '../support/fairness.ts'
 
 simulateEachTest()
 

@@ -1,6 +1,6 @@
 /** Reproduces each known limit, and checks that its remedies prevent two holders. */
 import { describe, expect, it } from 'vitest'
-import { KNOWN_LIMITS } from './known-limits.js'
+import { KNOWN_LIMITS } from './known-limits.ts'
 
 describe.each(KNOWN_LIMITS)('$title', ({ reproduce, remedies }) => {
   it('produces two simultaneous holders if no remedy is applied', async () => {

@@ -2,12 +2,12 @@
  * Demonstrations of the failures that no lock on Redis can survive, and of the remedy for each.
  * `docs/reference/known-limits.md` lists them for users.
  */
-import type { Lease, ReplicationOptions } from '../../../src/index.js'
-import { eventually } from '../../support/eventually.js'
-import { startMasters } from '../../support/masters.js'
-import { startReplicas, writeThrough, type Replicas } from '../../support/replicas.js'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { granted, LEASE_MS, NAME, GRANT_TIMEOUT_MS, Clients, verdictOf, type Verdict } from './fixture.js'
+import type { Lease, ReplicationOptions } from '../../../src/index.ts'
+import { eventually } from '../../support/eventually.ts'
+import { startMasters } from '../../support/masters.ts'
+import { startReplicas, writeThrough, type Replicas } from '../../support/replicas.ts'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { granted, LEASE_MS, NAME, GRANT_TIMEOUT_MS, Clients, verdictOf, type Verdict } from './fixture.ts'
 
 /** A failure that produces two holders, and its remedies. */
 export interface KnownLimit {

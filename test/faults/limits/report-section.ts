@@ -1,6 +1,6 @@
 /** Renders the results of the known-limit demonstrations for the safety report. */
-import type { KnownLimit } from './known-limits.js'
-import type { Verdict } from './fixture.js'
+import type { KnownLimit } from './known-limits.ts'
+import type { Verdict } from './fixture.ts'
 
 /** The observed verdicts for one known limit. */
 export interface LimitResult {

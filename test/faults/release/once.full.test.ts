@@ -1,9 +1,9 @@
 /** A scheduled job whose process dies during a run. */
 import { expect, test } from 'vitest'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { eventually } from '../../support/eventually.js'
-import { openFixture } from '../support/fixture.js'
-import { pastTick } from '../../support/ticks.js'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { openFixture } from '../support/fixture.ts'
+import { pastTick } from '../../support/ticks.ts'
 
 simulateEachTest()
 

@@ -3,9 +3,9 @@ import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { describe, expect, test } from 'vitest'
-import { LeaseLostError, ManualClock, NotHeldError } from '../../../src/index.js'
-import { currentSimulation, outside } from '../../sim/core/simulation.js'
-import { simulateEachTest } from '../../sim/each-test.js'
+import { LeaseLostError, ManualClock, NotHeldError } from '../../../src/index.ts'
+import { currentSimulation, outside } from '../../sim/core/simulation.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
 import {
   IOREDIS_5,
   IOREDIS_6,
@@ -13,11 +13,11 @@ import {
   NODE_REDIS_6,
   open,
   VALKEY_GLIDE_2,
-} from '../../stores/redis/clients/variants.js'
-import { eventually } from '../../support/eventually.js'
-import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { IDLE, OTHER_OWNER, ttl, untilCompensated, SHORT_LEASE_MS } from '../support/helpers.js'
-import { answers, sends, loadScripts } from '../support/requests.js'
+} from '../../stores/redis/clients/variants.ts'
+import { eventually } from '../../support/eventually.ts'
+import { openFixture, type RedisFixture } from '../support/fixture.ts'
+import { IDLE, OTHER_OWNER, ttl, untilCompensated, SHORT_LEASE_MS } from '../support/helpers.ts'
+import { answers, sends, loadScripts } from '../support/requests.ts'
 
 simulateEachTest()
 

@@ -1,12 +1,12 @@
 /** Redis users with restricted ACL permissions. */
 import { describe, expect, test } from 'vitest'
-import type { Holdfast } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { IOREDIS_6, NODE_REDIS_6, open, type Variant } from '../../stores/redis/clients/variants.js'
-import { eventually } from '../../support/eventually.js'
-import { documentedAclRules } from '../../support/acl-rules.js'
-import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { untilMoreEvents, untilCompensated, SHORT_LEASE_MS } from '../support/helpers.js'
+import type { Holdfast } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { IOREDIS_6, NODE_REDIS_6, open, type Variant } from '../../stores/redis/clients/variants.ts'
+import { eventually } from '../../support/eventually.ts'
+import { documentedAclRules } from '../../support/acl-rules.ts'
+import { openFixture, type RedisFixture } from '../support/fixture.ts'
+import { untilMoreEvents, untilCompensated, SHORT_LEASE_MS } from '../support/helpers.ts'
 
 simulateEachTest()
 

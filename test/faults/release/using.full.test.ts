@@ -1,10 +1,10 @@
 /** `using` and `await using` when the attempt fails, the callback throws or the lease is lost. */
 import { expect, test } from 'vitest'
-import { LeaseLostError, type Lease } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { eventually } from '../../support/eventually.js'
-import { Gate, openFixture } from '../support/fixture.js'
-import { IDLE, OTHER_OWNER, ttl, untilCompensated, SHORT_LEASE_MS } from '../support/helpers.js'
+import { LeaseLostError, type Lease } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { Gate, openFixture } from '../support/fixture.ts'
+import { IDLE, OTHER_OWNER, ttl, untilCompensated, SHORT_LEASE_MS } from '../support/helpers.ts'
 
 simulateEachTest()
 

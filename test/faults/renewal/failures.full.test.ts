@@ -1,10 +1,10 @@
 /** How the watchdog handles renewals that fail, are refused or get no reply. */
 import { expect, test } from 'vitest'
-import type { Holdfast, Lease, LostEvent } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { eventually } from '../../support/eventually.js'
-import type { Proxy } from '../../support/proxy.js'
-import { openFixture, type RedisFixture } from '../support/fixture.js'
+import type { Holdfast, Lease, LostEvent } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import type { Proxy } from '../../support/proxy.ts'
+import { openFixture, type RedisFixture } from '../support/fixture.ts'
 import {
   eventsFor,
   untilMoreEvents,
@@ -12,9 +12,9 @@ import {
   ttl,
   SHORT_LEASE_MS,
   untilRenewed,
-} from '../support/helpers.js'
-import { answers, sends, loadScripts } from '../support/requests.js'
-import { stolenEvent } from '../../contract/event-fields.js'
+} from '../support/helpers.ts'
+import { answers, sends, loadScripts } from '../support/requests.ts'
+import { stolenEvent } from '../../contract/event-fields.ts'
 
 simulateEachTest()
 

@@ -1,10 +1,10 @@
 /** When renewal starts and stops, and which lease time it uses. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { LeaseLostError, ManualClock } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { eventually } from '../../support/eventually.js'
-import { Gate, openFixture, trackSettled } from '../support/fixture.js'
+import { LeaseLostError, ManualClock } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { Gate, openFixture, trackSettled } from '../support/fixture.ts'
 import {
   markHandled,
   IDLE,
@@ -13,8 +13,8 @@ import {
   untilSettled,
   untilCompensated,
   SHORT_LEASE_MS,
-} from '../support/helpers.js'
-import { answers, sends, loadScripts } from '../support/requests.js'
+} from '../support/helpers.ts'
+import { answers, sends, loadScripts } from '../support/requests.ts'
 
 simulateEachTest()
 

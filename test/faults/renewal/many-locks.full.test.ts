@@ -1,12 +1,12 @@
 /** Renewal of many locks: batching, cluster slots and repeated disruptions. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import type { Holdfast, Lease } from '../../../src/index.js'
-import { currentSimulation } from '../../sim/core/simulation.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { openFixture, type RedisFixture } from '../support/fixture.js'
-import { untilMoreEvents, SHORT_LEASE_MS } from '../support/helpers.js'
-import { keysOf, sends, loadScripts } from '../support/requests.js'
+import type { Holdfast, Lease } from '../../../src/index.ts'
+import { currentSimulation } from '../../sim/core/simulation.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { openFixture, type RedisFixture } from '../support/fixture.ts'
+import { untilMoreEvents, SHORT_LEASE_MS } from '../support/helpers.ts'
+import { keysOf, sends, loadScripts } from '../support/requests.ts'
 
 simulateEachTest()
 

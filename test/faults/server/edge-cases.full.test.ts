@@ -1,6 +1,6 @@
 /** Inferred faults in the Redis server (numbers starting with I in the catalogue). */
 import { describe, expect, test } from 'vitest'
-import { simulateEachTest } from '../../sim/each-test.js'
+import { simulateEachTest } from '../../sim/each-test.ts'
 import {
   IOREDIS_5,
   IOREDIS_6,
@@ -8,10 +8,10 @@ import {
   NODE_REDIS_6,
   open,
   VALKEY_GLIDE_2,
-} from '../../stores/redis/clients/variants.js'
-import { eventually } from '../../support/eventually.js'
-import { channelOf, openFixture } from '../support/fixture.js'
-import { REAL_TIME_LEASE_MS, SHORT_LEASE_MS } from '../support/helpers.js'
+} from '../../stores/redis/clients/variants.ts'
+import { eventually } from '../../support/eventually.ts'
+import { channelOf, openFixture } from '../support/fixture.ts'
+import { REAL_TIME_LEASE_MS, SHORT_LEASE_MS } from '../support/helpers.ts'
 
 simulateEachTest()
 

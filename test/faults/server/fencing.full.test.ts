@@ -1,9 +1,9 @@
 /** Fencing tokens and the guards that check them. */
 import { expect, test } from 'vitest'
-import { RedisGuard, StaleTokenError, TokenFloor } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { raw } from '../../support/raw.js'
-import { openFixture } from '../support/fixture.js'
+import { RedisGuard, StaleTokenError, TokenFloor } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { raw } from '../../support/raw.ts'
+import { openFixture } from '../support/fixture.ts'
 
 simulateEachTest()
 

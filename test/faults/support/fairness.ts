@@ -1,13 +1,13 @@
 /** Helpers that measure how fairly two Holdfast instances in one process share an object. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
-import type { Holdfast } from '../../../src/index.js'
-import type { ClientName } from '../../contract/plan.js'
-import { eventually } from '../../support/eventually.js'
-import { startRedis, type RedisServer } from '../../support/server.js'
-import { HoldfastGroup } from './clients.js'
-import { channelOf } from './fixture.js'
-import { OTHER_OWNER } from './helpers.js'
+import type { Holdfast } from '../../../src/index.ts'
+import type { ClientName } from '../../contract/plan.ts'
+import { eventually } from '../../support/eventually.ts'
+import { startRedis, type RedisServer } from '../../support/server.ts'
+import { HoldfastGroup } from './clients.ts'
+import { channelOf } from './fixture.ts'
+import { OTHER_OWNER } from './helpers.ts'
 
 const TURNS = 100
 

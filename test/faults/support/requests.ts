@@ -1,9 +1,9 @@
 /** Matchers that identify the lock operation of a request seen by the proxy. */
-import { withWaitlist } from '../../../src/stores/redis/handlers/waitlist.js'
-import type { ScriptDefinition } from '../../../src/stores/redis/script.js'
-import * as scripts from '../../../src/stores/redis/scripts.js'
-import type { Reply, Request } from '../../support/proxy.js'
-import type { RedisFixture } from './fixture.js'
+import { withWaitlist } from '../../../src/stores/redis/handlers/waitlist.ts'
+import type { ScriptDefinition } from '../../../src/stores/redis/script.ts'
+import * as scripts from '../../../src/stores/redis/scripts.ts'
+import type { Reply, Request } from '../../support/proxy.ts'
+import type { RedisFixture } from './fixture.ts'
 
 /** Returns the script of a waiter's later attempts. */
 function joining<A, R>(script: ScriptDefinition<A, R>, family: 'lock' | 'mutex') {

@@ -1,7 +1,7 @@
 /** Independent Redis servers for red lock tests. */
-import type { Holdfast, HoldfastOptions, RedLock, RedLockOptions } from '../../../src/index.js'
-import { eventually } from '../../support/eventually.js'
-import { openFixture, type RedisFixture } from './fixture.js'
+import type { Holdfast, HoldfastOptions, RedLock, RedLockOptions } from '../../../src/index.ts'
+import { eventually } from '../../support/eventually.ts'
+import { openFixture, type RedisFixture } from './fixture.ts'
 
 /** Starts `count` servers. */
 export async function openServers(count: number): Promise<Servers> {

@@ -1,8 +1,8 @@
 /** Wake-up messages that are published before the subscription, or while it is down. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import type { Holdfast } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
+import type { Holdfast } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
 import {
   IOREDIS_5,
   IOREDIS_6,
@@ -10,10 +10,10 @@ import {
   NODE_REDIS_6,
   open,
   VALKEY_GLIDE_2,
-} from '../../stores/redis/clients/variants.js'
-import { eventually } from '../../support/eventually.js'
-import type { Proxy, Request } from '../../support/proxy.js'
-import { channelOf, openFixture, type RedisFixture } from '../support/fixture.js'
+} from '../../stores/redis/clients/variants.ts'
+import { eventually } from '../../support/eventually.ts'
+import type { Proxy, Request } from '../../support/proxy.ts'
+import { channelOf, openFixture, type RedisFixture } from '../support/fixture.ts'
 
 simulateEachTest()
 

@@ -1,7 +1,7 @@
 /** Subscriber connections that die silently, as when a firewall drops its state for them. */
 import { expect, test } from 'vitest'
-import type { Holdfast } from '../../../src/index.js'
-import { simulateEachTest } from '../../sim/each-test.js'
+import type { Holdfast } from '../../../src/index.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
 import {
   IOREDIS_5,
   IOREDIS_6,
@@ -10,10 +10,10 @@ import {
   open,
   VALKEY_GLIDE_2,
   type Variant,
-} from '../../stores/redis/clients/variants.js'
-import { eventually } from '../../support/eventually.js'
-import type { Proxy } from '../../support/proxy.js'
-import { openFixture } from '../support/fixture.js'
+} from '../../stores/redis/clients/variants.ts'
+import { eventually } from '../../support/eventually.ts'
+import type { Proxy } from '../../support/proxy.ts'
+import { openFixture } from '../support/fixture.ts'
 
 simulateEachTest()
 

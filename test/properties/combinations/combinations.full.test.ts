@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { expect, it } from 'vitest'
-import { suspendRealTimeLimits } from '../../support/real-time-limits.js'
-import { OBJECTS, OPTIONS, type Option } from './features.js'
-import { setUp, type Trial } from './trial.js'
+import { suspendRealTimeLimits } from '../../support/real-time-limits.ts'
+import { OBJECTS, OPTIONS, type Option } from './features.ts'
+import { setUp, type Trial } from './trial.ts'
 
 /** A step is left out for an object that lacks what it `needs`. */
 type Step = readonly [name: string, run: (trial: Trial) => Promise<unknown>, needs?: string]

@@ -7,7 +7,7 @@ import {
   type Holdfast,
   type HoldfastOptions,
   type Lease,
-} from '../../../src/index.js'
+} from '../../../src/index.ts'
 
 /** What the options promise. All times are multiples of 500 ms, which exceeds the allowance for clock drift. */
 export const DEFAULT_EFFECT = {

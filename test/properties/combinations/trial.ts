@@ -8,9 +8,9 @@ import {
   type CloseOptions,
   type HoldfastOptions,
   type Lease,
-} from '../../../src/index.js'
-import { trackPromise } from '../../support/intercepting-engine.js'
-import { DEFAULT_EFFECT, type Option, type Process, type Subject, type Way } from './features.js'
+} from '../../../src/index.ts'
+import { trackPromise } from '../../support/intercepting-engine.ts'
+import { DEFAULT_EFFECT, type Option, type Process, type Subject, type Way } from './features.ts'
 
 const STEP_MS = 500
 const DRAIN_MS = 100

@@ -5,8 +5,8 @@ import { readdir } from 'node:fs/promises'
 import { connect, createServer, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { simulateEachTest } from '../each-test.js'
-import { currentSimulation, outside, simulate } from './simulation.js'
+import { simulateEachTest } from '../each-test.ts'
+import { currentSimulation, outside, simulate } from './simulation.ts'
 
 describe('simulate', () => {
   const draw = (seed: number) =>

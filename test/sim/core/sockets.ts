@@ -3,8 +3,8 @@ import { AsyncResource } from 'node:async_hooks'
 import dns from 'node:dns'
 import { Socket, type LookupFunction, type Server } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import type { Connection, Receiver } from './network.js'
-import type { SimProcess } from './process.js'
+import type { Connection, Receiver } from './network.ts'
+import type { SimProcess } from './process.ts'
 
 const HOST = '127.0.0.1'
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { LATEST_RELEASE } from '../../../tools/test/release.mjs'
-import { REAL_TIMEOUT_MS } from '../each-test.js'
-import { Servers } from '../search/deployments.js'
-import { compareWithRelease } from './compare.js'
-import { compareRow } from './figures.js'
+import { REAL_TIMEOUT_MS } from '../each-test.ts'
+import { Servers } from '../search/deployments.ts'
+import { compareWithRelease } from './compare.ts'
+import { compareRow } from './figures.ts'
 
 async function report(...filters: string[]): Promise<string[]> {
   await using servers = new Servers()

@@ -1,12 +1,12 @@
 /** `npm run simulate -- --compare`: runs the same workloads on a release and on today's sources. */
-import { quantile } from '../../../bench/support/statistics.js'
-import type { Servers } from '../search/deployments.js'
-import type { Call, History } from '../search/history.js'
-import { libraryOf } from '../search/library.js'
-import { runScenario } from '../search/run.js'
-import type { StoreName } from '../search/scenario.js'
-import { compareRow, HEADER, type Figures } from './figures.js'
-import { scenarioOf, WORKLOADS, type Workload } from './workloads.js'
+import { quantile } from '../../../bench/support/statistics.ts'
+import type { Servers } from '../search/deployments.ts'
+import type { Call, History } from '../search/history.ts'
+import { libraryOf } from '../search/library.ts'
+import { runScenario } from '../search/run.ts'
+import type { StoreName } from '../search/scenario.ts'
+import { compareRow, HEADER, type Figures } from './figures.ts'
+import { scenarioOf, WORKLOADS, type Workload } from './workloads.ts'
 
 export interface Service {
   readonly calls: number

@@ -3,9 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Redis } from 'ioredis'
 import { afterAll, expect, test, vi } from 'vitest'
 import { LATEST_RELEASE } from '../../../tools/test/release.mjs'
-import { REAL_TIMEOUT_MS } from '../each-test.js'
-import { Servers } from '../search/deployments.js'
-import { NAME, withFleet, type Fleet, type FleetSpec, type Member } from './fleet.js'
+import { REAL_TIMEOUT_MS } from '../each-test.ts'
+import { Servers } from '../search/deployments.ts'
+import { NAME, withFleet, type Fleet, type FleetSpec, type Member } from './fleet.ts'
 
 vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 

@@ -1,7 +1,7 @@
 /** The part of the waitlist's suite in which a caller gives up, while another of its process still waits. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
-import type { Fleet, Member } from './fleet.js'
+import type { Fleet, Member } from './fleet.ts'
 
 /** Starts a call well before the next one. Returns the function that aborts it. */
 async function lineUpAbortable(fleet: Fleet, member: Member): Promise<() => Promise<unknown>> {

@@ -1,10 +1,10 @@
 import { afterAll, expect, test, vi } from 'vitest'
-import { REAL_TIMEOUT_MS } from '../each-test.js'
-import { Servers } from '../search/deployments.js'
-import { runScenario } from '../search/run.js'
-import type { StoreName } from '../search/scenario.js'
-import { serviceByCaller } from './compare.js'
-import { behindLongHolder, scenarioOf, type Workload } from './workloads.js'
+import { REAL_TIMEOUT_MS } from '../each-test.ts'
+import { Servers } from '../search/deployments.ts'
+import { runScenario } from '../search/run.ts'
+import type { StoreName } from '../search/scenario.ts'
+import { serviceByCaller } from './compare.ts'
+import { behindLongHolder, scenarioOf, type Workload } from './workloads.ts'
 
 vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 

@@ -1,10 +1,10 @@
 /** How often a short wait fails among patient callers, beside the release that had no queue. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, expect, test, vi } from 'vitest'
-import { REAL_TIMEOUT_MS } from '../each-test.js'
-import { Servers } from '../search/deployments.js'
-import type { Version } from '../search/scenario.js'
-import { withFleet } from './fleet.js'
+import { REAL_TIMEOUT_MS } from '../each-test.ts'
+import { Servers } from '../search/deployments.ts'
+import type { Version } from '../search/scenario.ts'
+import { withFleet } from './fleet.ts'
 
 vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 

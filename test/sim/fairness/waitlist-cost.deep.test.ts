@@ -1,11 +1,11 @@
 /** What the waitlist costs, beside the release in which each client guessed who was dead. All times are simulated. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, describe, expect, test, vi } from 'vitest'
-import { REAL_TIMEOUT_MS } from '../each-test.js'
-import { Servers } from '../search/deployments.js'
-import type { Version } from '../search/scenario.js'
-import { OUTSIDER } from '../search/scenario.js'
-import { withFleet, type Fleet, type Member } from './fleet.js'
+import { REAL_TIMEOUT_MS } from '../each-test.ts'
+import { Servers } from '../search/deployments.ts'
+import type { Version } from '../search/scenario.ts'
+import { OUTSIDER } from '../search/scenario.ts'
+import { withFleet, type Fleet, type Member } from './fleet.ts'
 
 vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 

@@ -1,4 +1,4 @@
-import { waitlistSuite } from './waitlist.suite.js'
+import { waitlistSuite } from './waitlist.suite.ts'
 
 waitlistSuite({ store: 'postgres', kind: 'lock' })
 waitlistSuite({ store: 'redis', kind: 'fencedLock' })

@@ -1,3 +1,3 @@
-import { waitlistSuite } from './waitlist.suite.js'
+import { waitlistSuite } from './waitlist.suite.ts'
 
 waitlistSuite({ store: 'redis', kind: 'lock' })

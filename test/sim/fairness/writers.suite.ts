@@ -1,7 +1,7 @@
 /** The part of the waitlist's suite in which writers meet readers. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
-import { NAME, type Fleet, type FleetSpec, type Member } from './fleet.js'
+import { NAME, type Fleet, type FleetSpec, type Member } from './fleet.ts'
 
 /** Runs `work` while three readers overlap, so that they never all leave by themselves. */
 async function besideReaders(fleet: Fleet, work: () => Promise<unknown>): Promise<void> {

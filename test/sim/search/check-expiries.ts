@@ -2,12 +2,12 @@
  * After every event, compares the deadline of each lease with the store's expiry. If the deadline is later, a silent
  * network would be enough for a second holder, so this check needs neither that silence nor a rival.
  */
-import type { Lease } from '../../../src/index.js'
-import type { Deployment } from './deployments.js'
-import { WRITER_SUFFIX, type Expiries } from './expiries.js'
-import { describeCall, type Hold } from './history.js'
-import type { Run } from './run.js'
-import { hasNetwork } from './scenario.js'
+import type { Lease } from '../../../src/index.ts'
+import type { Deployment } from './deployments.ts'
+import { WRITER_SUFFIX, type Expiries } from './expiries.ts'
+import { describeCall, type Hold } from './history.ts'
+import type { Run } from './run.ts'
+import { hasNetwork } from './scenario.ts'
 
 /** A wall time is so large that it loses the fractions below a microsecond. */
 const PRECISION_MS = 0.001

@@ -1,6 +1,6 @@
 /** Checks exclusion and fencing tokens at the instant of each grant. No other event can make `lease.held` true. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { describeCall, type Call, type History, type Hold } from './history.js'
+import { describeCall, type Call, type History, type Hold } from './history.ts'
 
 export class LeaseChecker {
   readonly #history: History

@@ -1,8 +1,8 @@
 /** Runs the default mix of the search in a form whose coverage vitest can measure: see test/sim/README.md. */
 import { expect, test } from 'vitest'
-import { Servers } from './deployments.js'
-import { importLibrary } from './library.js'
-import { search } from './search.js'
+import { Servers } from './deployments.ts'
+import { importLibrary } from './library.ts'
+import { search } from './search.ts'
 
 const FIRST_SEED = 20_000
 const SEED_COUNT = 150

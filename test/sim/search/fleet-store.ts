@@ -2,12 +2,12 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Redis } from 'ioredis'
 import type pg from 'pg'
-import { waitlistKey, reservationKey } from '../../../src/stores/redis/names.js'
-import { waitlistIdOf, reservationIdOf, rowIdOf } from '../../../src/stores/sql/dialects/names.js'
-import { WAITLIST_FORMAT } from '../../../src/stores/sql/rows/codec.js'
-import type { FreeSpan } from './history.js'
-import type { Run } from './run.js'
-import { objectsOf } from './scenario.js'
+import { waitlistKey, reservationKey } from '../../../src/stores/redis/names.ts'
+import { waitlistIdOf, reservationIdOf, rowIdOf } from '../../../src/stores/sql/dialects/names.ts'
+import { WAITLIST_FORMAT } from '../../../src/stores/sql/rows/codec.ts'
+import type { FreeSpan } from './history.ts'
+import type { Run } from './run.ts'
+import { objectsOf } from './scenario.ts'
 
 const SAMPLE_MS = 20
 /** The second looks like an entry, but of nobody. */

@@ -1,8 +1,8 @@
 /** What happened in a run: the calls, the leases, a readable timeline, and the violations that the checks found. */
 import { createHash } from 'node:crypto'
-import { currentProcess, type SimProcess } from '../core/process.js'
-import type { Simulation } from '../core/simulation.js'
-import type { ObjectKind } from './scenario.js'
+import { currentProcess, type SimProcess } from '../core/process.ts'
+import type { Simulation } from '../core/simulation.ts'
+import type { ObjectKind } from './scenario.ts'
 
 /** The properties that a run can violate. */
 export const CHECKS = {

@@ -1,11 +1,11 @@
 import { afterAll, expect, test, vi } from 'vitest'
-import { currentProcess } from '../core/process.js'
-import { REAL_TIMEOUT_MS } from '../each-test.js'
-import { Servers } from './deployments.js'
-import { KNOWN_GAPS } from './known-gap.js'
-import { libraryOf, type LoadLibrary } from './library.js'
-import { runScenario } from './run.js'
-import type { Fault, ProcessSpec } from './scenario.js'
+import { currentProcess } from '../core/process.ts'
+import { REAL_TIMEOUT_MS } from '../each-test.ts'
+import { Servers } from './deployments.ts'
+import { KNOWN_GAPS } from './known-gap.ts'
+import { libraryOf, type LoadLibrary } from './library.ts'
+import { runScenario } from './run.ts'
+import type { Fault, ProcessSpec } from './scenario.ts'
 
 vi.setConfig({ testTimeout: REAL_TIMEOUT_MS })
 

@@ -1,8 +1,8 @@
 /** The calls that a holder makes for the lock that it holds. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { AcquireOptions, Lease } from '../../../src/index.js'
-import { Operation } from './calls.js'
-import type { Lock } from './lease-workload.js'
+import type { AcquireOptions, Lease } from '../../../src/index.ts'
+import { Operation } from './calls.ts'
+import type { Lock } from './lease-workload.ts'
 
 const WAIT_MS = 5_000
 

@@ -1,9 +1,9 @@
 /** ZooKeeper stores no expiry. A node ends with its session, or when a timer in its holder's process deletes it. */
-import type { LocalQueueEntry } from '../../../src/stores/zookeeper/sequential/local-entry.js'
-import { encodeName } from '../../../src/stores/zookeeper/znodes/layout.js'
-import type { SimulatedZooKeeper } from '../stores/zookeeper.js'
-import { WRITER_SUFFIX, type Expiries } from './expiries.js'
-import type { Library } from './library.js'
+import type { LocalQueueEntry } from '../../../src/stores/zookeeper/sequential/local-entry.ts'
+import { encodeName } from '../../../src/stores/zookeeper/znodes/layout.ts'
+import type { SimulatedZooKeeper } from '../stores/zookeeper.ts'
+import { WRITER_SUFFIX, type Expiries } from './expiries.ts'
+import type { Library } from './library.ts'
 
 /** The default of an address. The library's own paths are relative to it. */
 const ROOT = '/holdfast'

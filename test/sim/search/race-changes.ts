@@ -1,9 +1,9 @@
 /** The calls that a holder in a race makes to prolong, shorten, pass on or end its lease, or to get a nested one. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Lease, MultiLease, PermitLease, PermitSemaphore } from '../../../src/index.js'
-import { lockOf, PERMITS, type Target } from './lease-workload.js'
-import type { Holder } from './race-workload.js'
-import { PREEMPTIBLE_LOCKS, type ObjectKind, type StoreName } from './scenario.js'
+import type { Lease, MultiLease, PermitLease, PermitSemaphore } from '../../../src/index.ts'
+import { lockOf, PERMITS, type Target } from './lease-workload.ts'
+import type { Holder } from './race-workload.ts'
+import { PREEMPTIBLE_LOCKS, type ObjectKind, type StoreName } from './scenario.ts'
 
 interface Change {
   /** Defaults to every object on every store. */

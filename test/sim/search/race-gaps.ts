@@ -1,7 +1,7 @@
 /** What a holder in a race waits for before each change of its lease, and before its release. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Holder } from './race-workload.js'
-import { MAX_AIM_MS } from './scenario.js'
+import type { Holder } from './race-workload.ts'
+import { MAX_AIM_MS } from './scenario.ts'
 
 /** Returns a random time of up to two round trips. */
 const roundTripMsOf = ({ call: { operation, random } }: Holder): number =>

@@ -1,9 +1,9 @@
 /** Scenarios with release requests. `npm run simulate -- --requests` searches random ones. */
 import { afterAll, expect, test } from 'vitest'
-import { REAL_TIMEOUT_MS } from '../each-test.js'
-import { Servers } from './deployments.js'
-import { runScenario } from './run.js'
-import type { FaultKind, ObjectKind, Scenario, StoreName } from './scenario.js'
+import { REAL_TIMEOUT_MS } from '../each-test.ts'
+import { Servers } from './deployments.ts'
+import { runScenario } from './run.ts'
+import type { FaultKind, ObjectKind, Scenario, StoreName } from './scenario.ts'
 
 const TIMEOUT = { timeout: REAL_TIMEOUT_MS }
 

@@ -7,12 +7,12 @@
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { AcquireOptions, HoldfastEvents, Lease } from '../../../src/index.js'
-import { Operation, type Plan } from './calls.js'
-import { attemptMsOf } from './check-waits.js'
-import { describeCall, type Call } from './history.js'
-import type { Run, Worker } from './run.js'
-import { MAX_AIM_MS, PREEMPTIBLE_LOCKS } from './scenario.js'
+import type { AcquireOptions, HoldfastEvents, Lease } from '../../../src/index.ts'
+import { Operation, type Plan } from './calls.ts'
+import { attemptMsOf } from './check-waits.ts'
+import { describeCall, type Call } from './history.ts'
+import type { Run, Worker } from './run.ts'
+import { MAX_AIM_MS, PREEMPTIBLE_LOCKS } from './scenario.ts'
 
 const ROLES = ['none', 'none', 'listens', 'listens', 'asks', 'asks', 'asks', 'stops'] as const
 /** How long after the last fault a client may need to reconnect, resend its commands and poll. */

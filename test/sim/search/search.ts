@@ -1,10 +1,10 @@
 /** Runs the scenarios of consecutive seeds. */
-import type { Servers } from './deployments.js'
-import { generateScenario } from './generate.js'
-import type { History } from './history.js'
-import type { LoadLibrary } from './library.js'
-import { runScenario } from './run.js'
-import type { Focus, Scenario } from './scenario.js'
+import type { Servers } from './deployments.ts'
+import { generateScenario } from './generate.ts'
+import type { History } from './history.ts'
+import type { LoadLibrary } from './library.ts'
+import { runScenario } from './run.ts'
+import type { Focus, Scenario } from './scenario.ts'
 
 export interface Search extends Focus {
   readonly firstSeed: number

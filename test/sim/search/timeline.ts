@@ -1,6 +1,6 @@
 /** Formats a run's timeline for a person to read. */
-import * as scripts from '../../../src/stores/redis/scripts.js'
-import type { History } from './history.js'
+import * as scripts from '../../../src/stores/redis/scripts.ts'
+import type { History } from './history.ts'
 
 const MAX_COMMAND_LENGTH = 200
 

@@ -1,8 +1,8 @@
 /** Shares a memory store between simulated processes. Operations take no time, and only notifications can be late. */
 import { AsyncResource } from 'node:async_hooks'
-import { MemoryStore } from '../../../src/stores/memory/store.js'
-import { currentProcess, type SimProcess } from '../core/process.js'
-import type { Simulation } from '../core/simulation.js'
+import { MemoryStore } from '../../../src/stores/memory/store.ts'
+import { currentProcess, type SimProcess } from '../core/process.ts'
+import type { Simulation } from '../core/simulation.ts'
 
 /** Where every copy of the library looks for the store of `memory:<name>`. */
 const registry = globalThis as Record<symbol, Map<string, { store: MemoryStore }> | undefined>

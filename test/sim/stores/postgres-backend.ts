@@ -1,6 +1,6 @@
 /** The real connection behind a simulated PostgreSQL session. */
-import { encodeMessages, isReady, messageSplitter, query, type Message } from './postgres-protocol.js'
-import { RealSocket } from './real-socket.js'
+import { encodeMessages, isReady, messageSplitter, query, type Message } from './postgres-protocol.ts'
+import { RealSocket } from './real-socket.ts'
 
 interface Login {
   /** The client's first message, which has its user, database and settings. */

@@ -5,13 +5,13 @@
  * No statement waits for a row lock on the real server, because waiters that wake together would race. It fails at once
  * instead, unseen by the client, and is repeated whenever a transaction ends. The server's timeouts run on virtual time.
  */
-import { startPostgres } from '../../support/databases/postgres.js'
-import { USER } from '../../support/databases/access.js'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import type { Connection, Listener, Receiver } from '../core/network.js'
-import type { SimProcess } from '../core/process.js'
-import type { Simulation } from '../core/simulation.js'
-import { Backend, type SpareBackends } from './postgres-backend.js'
+import { startPostgres } from '../../support/databases/postgres.ts'
+import { USER } from '../../support/databases/access.ts'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import type { Connection, Listener, Receiver } from '../core/network.ts'
+import type { SimProcess } from '../core/process.ts'
+import type { Simulation } from '../core/simulation.ts'
+import { Backend, type SpareBackends } from './postgres-backend.ts'
 import {
   encodeMessages,
   errorResponse,
@@ -20,7 +20,7 @@ import {
   parseBind,
   query,
   type Message,
-} from './postgres-protocol.js'
+} from './postgres-protocol.ts'
 
 const CANCEL_REQUEST = '\x04\xd2\x16\x2e'
 /** The settings that are renamed, so that the real server ignores them. */

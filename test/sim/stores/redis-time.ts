@@ -3,7 +3,7 @@
  * far in the future, so Redis itself never expires a key: the simulator deletes it when it is due.
  */
 import { createHash } from 'node:crypto'
-import { encode, parse, type Frame } from '../../support/resp.js'
+import { encode, parse, type Frame } from '../../support/resp.ts'
 
 /** What a command did that the simulator must follow up. */
 export interface Effects {

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { expect, test } from 'vitest'
-import { startCluster } from '../../support/cluster.js'
-import { startReplicas } from '../../support/replicas.js'
-import { simulate } from '../core/simulation.js'
-import { SimulatedRedis } from './redis.js'
+import { startCluster } from '../../support/cluster.ts'
+import { startReplicas } from '../../support/replicas.ts'
+import { simulate } from '../core/simulation.ts'
+import { SimulatedRedis } from './redis.ts'
 
 test('delivers a message to the subscribers of another cluster node', async () => {
   await using cluster = await startCluster({ primaries: 2, replicas: 0, noFailover: true })

@@ -1,5 +1,5 @@
 /** The messages of ZooKeeper's client protocol that Holdfast uses, as a server reads and writes them. */
-import { JuteWriter, type JuteReader } from '../../../src/stores/zookeeper/clients/jute.js'
+import { JuteWriter, type JuteReader } from '../../../src/stores/zookeeper/clients/jute.ts'
 
 export const OP = {
   close: -11,

@@ -1,10 +1,10 @@
 /** Sends the requests of a simulated run to a real ZooKeeper, which must give the same replies and events. */
 import { deepStrictEqual, strictEqual } from 'node:assert'
-import { FrameSplitter, JuteReader, JuteWriter } from '../../../src/stores/zookeeper/clients/jute.js'
-import { RealSocket } from './real-socket.js'
-import { ANY_VERSION, ERROR, EVENT_XID, nameOf, OP, PASSWORD, readGreeting } from './zookeeper-protocol.js'
-import { FIRST_ZXID } from './zookeeper-tree.js'
-import { FIRST_SESSION_ID, type ServerStep } from './zookeeper.js'
+import { FrameSplitter, JuteReader, JuteWriter } from '../../../src/stores/zookeeper/clients/jute.ts'
+import { RealSocket } from './real-socket.ts'
+import { ANY_VERSION, ERROR, EVENT_XID, nameOf, OP, PASSWORD, readGreeting } from './zookeeper-protocol.ts'
+import { FIRST_ZXID } from './zookeeper-tree.ts'
+import { FIRST_SESSION_ID, type ServerStep } from './zookeeper.ts'
 
 /** With these, the real server ends no session and removes no container by itself. The replay does that for it. */
 export const REPLAY_OPTIONS = {

@@ -3,11 +3,11 @@
  *
  * A real server cannot be used, because it ends sessions by its own clock. `zookeeper-replay.ts` compares the two.
  */
-import type { Random } from '../../../safety/random.js'
-import { FrameSplitter, JuteReader, type JuteWriter } from '../../../src/stores/zookeeper/clients/jute.js'
-import type { Connection, Listener, Receiver } from '../core/network.js'
-import type { SimProcess } from '../core/process.js'
-import type { Simulation } from '../core/simulation.js'
+import type { Random } from '../../../safety/random.ts'
+import { FrameSplitter, JuteReader, type JuteWriter } from '../../../src/stores/zookeeper/clients/jute.ts'
+import type { Connection, Listener, Receiver } from '../core/network.ts'
+import type { SimProcess } from '../core/process.ts'
+import type { Simulation } from '../core/simulation.ts'
 import {
   ERROR,
   EVENT,
@@ -23,8 +23,8 @@ import {
   writeStat,
   type Result,
   type Write,
-} from './zookeeper-protocol.js'
-import { Tree } from './zookeeper-tree.js'
+} from './zookeeper-protocol.ts'
+import { Tree } from './zookeeper-tree.ts'
 
 /** It exists only on the simulated network. */
 export const ZOOKEEPER_PORT = 2181

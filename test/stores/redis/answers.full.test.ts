@@ -1,5 +1,5 @@
-import { startForSuite } from '../../contract/servers.js'
-import { answersSuite } from '../../faults/answers.js'
-import { startRedis } from '../../support/server.js'
+import { startForSuite } from '../../contract/servers.ts'
+import { answersSuite } from '../../faults/answers.ts'
+import { startRedis } from '../../support/server.ts'
 
 answersSuite(startForSuite(startRedis))

@@ -1,10 +1,10 @@
 /** An application writes its own hash to the key of a lock. */
 import { randomUUID } from 'node:crypto'
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest'
-import { connect, ManualClock, type Holdfast } from '../../../src/index.js'
-import { documentedAclRules } from '../../support/acl-rules.js'
-import { collectEvents } from '../../contract/events.js'
-import { startRedis, type RedisServer } from '../../support/server.js'
+import { connect, ManualClock, type Holdfast } from '../../../src/index.ts'
+import { documentedAclRules } from '../../support/acl-rules.ts'
+import { collectEvents } from '../../contract/events.ts'
+import { startRedis, type RedisServer } from '../../support/server.ts'
 
 const KEY = 'user:42'
 const DAY_MS = 86_400_000

@@ -1,13 +1,13 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { createHoldfast, type Holdfast } from '../../../src/index.js'
-import { expectToOutlast, PATIENT } from '../../contract/refusals.js'
-import { LastErrorTracker } from '../../../src/stores/redis/clients/shared/last-error.js'
-import { eventually } from '../../support/eventually.js'
-import '../../support/glide.js'
-import { RespConnection } from '../../support/resp-connection.js'
-import { startRedis } from '../../support/server.js'
-import { connectForTest } from './clients/connect-with.js'
-import { GLIDE, openClient } from './clients/open-client.js'
+import { createHoldfast, type Holdfast } from '../../../src/index.ts'
+import { expectToOutlast, PATIENT } from '../../contract/refusals.ts'
+import { LastErrorTracker } from '../../../src/stores/redis/clients/shared/last-error.ts'
+import { eventually } from '../../support/eventually.ts'
+import '../../support/glide.ts'
+import { RespConnection } from '../../support/resp-connection.ts'
+import { startRedis } from '../../support/server.ts'
+import { connectForTest } from './clients/connect-with.ts'
+import { GLIDE, openClient } from './clients/open-client.ts'
 
 /** Connects by address with ioredis, and passes a client of any other library. */
 async function open(library: string, url: string): Promise<Holdfast> {

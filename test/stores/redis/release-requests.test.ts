@@ -1,9 +1,9 @@
 /** What release requests need from a Redis server, and what calls without them do not. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { connect } from '../../../src/index.js'
-import { documentedAclRules } from '../../support/acl-rules.js'
-import { eventually } from '../../support/eventually.js'
-import { startRedis, type RedisServer } from '../../support/server.js'
+import { connect } from '../../../src/index.ts'
+import { documentedAclRules } from '../../support/acl-rules.ts'
+import { eventually } from '../../support/eventually.ts'
+import { startRedis, type RedisServer } from '../../support/server.ts'
 
 let server: RedisServer
 beforeAll(async () => {

@@ -1,7 +1,7 @@
 /** Helpers that open a database URL, using the current code or release c80bc81. */
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { openSql } from '../../support/databases/open-sql.js'
+import { openSql } from '../../support/databases/open-sql.ts'
 import { ensureRelease } from '../../../tools/test/release.mjs'
 
 const TIMEOUT_MS = 20_000

@@ -1,14 +1,14 @@
 /** Tests the cost of batched operations, and that one operation cannot fail or delay the others. */
 import { describe, expect, test } from 'vitest'
-import { abandon, newDelivery, type Engine } from '../../../src/engine/engine.js'
-import type { Operation } from '../../../src/engine/operations.js'
-import { reservationIdOf, rowIdOf } from '../../../src/stores/sql/dialects/names.js'
-import type { Holdfast } from '../../../src/index.js'
-import { recordEvents } from '../../faults/databases/events.js'
-import { openFixtureForEachTest } from '../../faults/databases/each-test.js'
-import type { DatabaseProfile, DatabaseFixture } from '../../faults/databases/fixture.js'
-import { eventually } from '../../support/eventually.js'
-import { isSweep } from './sweeps.js'
+import { abandon, newDelivery, type Engine } from '../../../src/engine/engine.ts'
+import type { Operation } from '../../../src/engine/operations.ts'
+import { reservationIdOf, rowIdOf } from '../../../src/stores/sql/dialects/names.ts'
+import type { Holdfast } from '../../../src/index.ts'
+import { recordEvents } from '../../faults/databases/events.ts'
+import { openFixtureForEachTest } from '../../faults/databases/each-test.ts'
+import type { DatabaseProfile, DatabaseFixture } from '../../faults/databases/fixture.ts'
+import { eventually } from '../../support/eventually.ts'
+import { isSweep } from './sweeps.ts'
 
 const HOUR_MS = 3_600_000
 const LONG_TIMEOUTS = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }

@@ -3,7 +3,7 @@ import * as mariadb from 'mariadb'
 import { createConnection, type ConnectionOptions } from 'mysql2/promise'
 import pg from 'pg'
 import postgres from 'postgres'
-import type { SqlQuery } from '../../../src/index.js'
+import type { SqlQuery } from '../../../src/index.ts'
 
 /** Opens a single connection. */
 export type ConnectShaped = (url: string) => Promise<{ query: SqlQuery; end: () => Promise<unknown> }>

@@ -11,19 +11,19 @@ import {
   type Lease,
   type LeaseLostError,
   type MultiLease,
-} from '../../../src/index.js'
-import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
-import { POOLS, type OpenPool } from '../../contract/sql-contracts.js'
-import { Gate, TrackedPromise } from '../../contract/concurrency.js'
-import { openFixtureForEachTest } from '../../faults/databases/each-test.js'
-import type { DatabaseFixture, DatabaseProfile } from '../../faults/databases/fixture.js'
-import { startTcpProxy } from '../../support/databases/tcp-proxy.js'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shapes.js'
-import { eventuallySlow } from '../../support/eventually.js'
-import { readPage } from '../../support/manual.js'
-import { collectWarnings } from './warnings.js'
-import { oneAtATime } from '../../support/databases/one-at-a-time.js'
+} from '../../../src/index.ts'
+import { rowIdOf } from '../../../src/stores/sql/dialects/names.ts'
+import { POOLS, type OpenPool } from '../../contract/sql-contracts.ts'
+import { Gate, TrackedPromise } from '../../contract/concurrency.ts'
+import { openFixtureForEachTest } from '../../faults/databases/each-test.ts'
+import type { DatabaseFixture, DatabaseProfile } from '../../faults/databases/fixture.ts'
+import { startTcpProxy } from '../../support/databases/tcp-proxy.ts'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shapes.ts'
+import { eventuallySlow } from '../../support/eventually.ts'
+import { readPage } from '../../support/manual.ts'
+import { collectWarnings } from './warnings.ts'
+import { oneAtATime } from '../../support/databases/one-at-a-time.ts'
 
 /** An application connection that runs transactions. */
 export interface UserConnection {

@@ -1,12 +1,12 @@
 /** Tests how Holdfast's own connections handle faults, on a real server and with every client library. */
 import { Socket } from 'node:net'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { type Clock, ManualClock, systemClock } from '../../../src/util/clock.js'
-import type { SqlDriver, SqlValue } from '../../../src/stores/sql/connections/driver.js'
-import { Connections } from '../../../src/stores/sql/connections/connections.js'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import { startTcpProxy } from '../../support/databases/tcp-proxy.js'
-import { eventually } from '../../support/eventually.js'
+import { type Clock, ManualClock, systemClock } from '../../../src/util/clock.ts'
+import type { SqlDriver, SqlValue } from '../../../src/stores/sql/connections/driver.ts'
+import { Connections } from '../../../src/stores/sql/connections/connections.ts'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import { startTcpProxy } from '../../support/databases/tcp-proxy.ts'
+import { eventually } from '../../support/eventually.ts'
 
 /** The driver for a user-supplied client, and a function that closes the client. */
 export interface UserClient {

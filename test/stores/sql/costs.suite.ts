@@ -1,16 +1,16 @@
 /** Checks the statement counts that docs/design/sql.md gives for each type of lock, and a lock's memory. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { ManualClock, type Holdfast, type HoldfastOptions } from '../../../src/index.js'
-import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
-import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
-import { PreparedBackend } from '../../../src/engine/backend.js'
-import { newDelivery } from '../../../src/engine/engine.js'
-import { createSqlBackend } from '../../../src/stores/sql/backend.js'
-import { engineOf } from '../../contract/latency-environment.js'
-import { type DatabaseProfile, openFixture, type DatabaseFixture } from '../../faults/databases/fixture.js'
-import { eventually } from '../../support/eventually.js'
-import { promotionTests } from './promotion.suite.js'
-import { isSweep } from './sweeps.js'
+import { ManualClock, type Holdfast, type HoldfastOptions } from '../../../src/index.ts'
+import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.ts'
+import type { SqlDriver } from '../../../src/stores/sql/connections/driver.ts'
+import { PreparedBackend } from '../../../src/engine/backend.ts'
+import { newDelivery } from '../../../src/engine/engine.ts'
+import { createSqlBackend } from '../../../src/stores/sql/backend.ts'
+import { engineOf } from '../../contract/latency-environment.ts'
+import { type DatabaseProfile, openFixture, type DatabaseFixture } from '../../faults/databases/fixture.ts'
+import { eventually } from '../../support/eventually.ts'
+import { promotionTests } from './promotion.suite.ts'
+import { isSweep } from './sweeps.ts'
 
 /** The statements of one acquire and of its release. */
 type Cost = readonly [acquire: number, release: number]

@@ -3,10 +3,10 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createConnection, type Connection } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, it, test } from 'vitest'
-import { POOLS } from '../../contract/sql-contracts.js'
-import { PASSWORD, USER } from '../../support/databases/access.js'
-import type { DatabaseOptions, DatabaseServer } from '../../support/databases/server.js'
-import { eventually } from '../../support/eventually.js'
+import { POOLS } from '../../contract/sql-contracts.ts'
+import { PASSWORD, USER } from '../../support/databases/access.ts'
+import type { DatabaseOptions, DatabaseServer } from '../../support/databases/server.ts'
+import { eventually } from '../../support/eventually.ts'
 import {
   problemCodes,
   runDoctor,
@@ -14,8 +14,8 @@ import {
   findingText,
   HEALTHY_FINDINGS,
   type DoctorRunOptions,
-} from './doctor.js'
-import { withPublicKeyRetrieval } from './mysql-connections.js'
+} from './doctor.ts'
+import { withPublicKeyRetrieval } from './mysql-connections.ts'
 
 /** The parts of the suite that differ between MySQL and MariaDB. */
 export interface DoctorSuiteOptions {

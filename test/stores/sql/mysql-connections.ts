@@ -1,9 +1,9 @@
 import mysql, { type PoolOptions } from 'mysql2'
 import mysqlPromised from 'mysql2/promise'
-import { openSql } from '../../support/databases/open-sql.js'
-import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
-import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
-import type { DatabaseProfile } from './connections.suite.js'
+import { openSql } from '../../support/databases/open-sql.ts'
+import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.ts'
+import type { SqlDriver } from '../../../src/stores/sql/connections/driver.ts'
+import type { DatabaseProfile } from './connections.suite.ts'
 
 const TIMEOUT_MS = 5_000
 

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createConnection, type Connection, type RowDataPacket } from 'mysql2/promise'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { createHoldfast, SqlGuard, type SqlQuery } from '../../../src/index.js'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import { eventually } from '../../support/eventually.js'
+import { createHoldfast, SqlGuard, type SqlQuery } from '../../../src/index.ts'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import { eventually } from '../../support/eventually.ts'
 
 const guard = new SqlGuard({ dialect: 'mysql' })
 const resource = 'account:42'

@@ -1,9 +1,9 @@
 /** Tests unusual session defaults on MySQL and MariaDB. They are set through `init_connect`, which covers that too. */
 import { createConnection, type Connection } from 'mysql2/promise'
 import { afterAll, beforeAll, describe } from 'vitest'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import { withPublicKeyRetrieval } from './mysql-connections.js'
-import { sessionTests, type SessionDefault } from './sessions.suite.js'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import { withPublicKeyRetrieval } from './mysql-connections.ts'
+import { sessionTests, type SessionDefault } from './sessions.suite.ts'
 
 const COMMON: readonly SessionDefault[] = [
   ['SET autocommit = 0, completion_type = 1', '@@completion_type', 'NO_CHAIN'],

@@ -1,5 +1,5 @@
 import { createConnection } from 'mysql2/promise'
-import type { UserConnection } from './confirm.suite.js'
+import type { UserConnection } from './confirm.suite.ts'
 
 /** Opens an application connection to MySQL or MariaDB. */
 export async function connectUser(url: string): Promise<UserConnection> {

@@ -1,10 +1,10 @@
 /** Tests unusual session defaults on PostgreSQL, directly and through a pooler. */
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../../../src/util/clock.js'
-import { Connections } from '../../../src/stores/sql/connections/connections.js'
-import { POSTGRES_CLIENTS } from '../../support/databases/clients.js'
-import { eventually } from '../../support/eventually.js'
-import { driverAt, sessionTests, type SessionDefault } from './sessions.suite.js'
+import { systemClock } from '../../../src/util/clock.ts'
+import { Connections } from '../../../src/stores/sql/connections/connections.ts'
+import { POSTGRES_CLIENTS } from '../../support/databases/clients.ts'
+import { eventually } from '../../support/eventually.ts'
+import { driverAt, sessionTests, type SessionDefault } from './sessions.suite.ts'
 
 export const LIBRARIES = ['pg', 'postgres']
 

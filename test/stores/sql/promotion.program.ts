@@ -1,7 +1,7 @@
 /** Prints how many bytes each free lock adds to V8's old generation. Takes a client library and an address. */
 import { GCProfiler, type GCProfilerResult } from 'node:v8'
 import postgres from 'postgres'
-import { createHoldfast } from '../../../src/index.js'
+import { createHoldfast } from '../../../src/index.ts'
 
 const CALLERS = 16
 const LOCKS_PER_ROUND = 2_000

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { TS_LOADER } from '../../support/ts-loader.js'
+import { TS_LOADER } from '../../support/ts-loader.ts'
 
 export function promotionTests(libraries: readonly string[], url: () => string): void {
   test.each(libraries)(

@@ -1,12 +1,12 @@
 /** Tests the logins of an instance on a real database. */
 import { expect, test } from 'vitest'
-import { connect, createHoldfast, ManualClock } from '../../../src/index.js'
-import { expectToOutlast, PATIENT } from '../../contract/refusals.js'
-import { PASSWORD, USER } from '../../support/databases/access.js'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import type { RunQuery } from '../../support/databases/server.suite.js'
-import { freePort } from '../../support/ports.js'
-import { startProxy } from '../../support/proxy.js'
+import { connect, createHoldfast, ManualClock } from '../../../src/index.ts'
+import { expectToOutlast, PATIENT } from '../../contract/refusals.ts'
+import { PASSWORD, USER } from '../../support/databases/access.ts'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import type { RunQuery } from '../../support/databases/server.suite.ts'
+import { freePort } from '../../support/ports.ts'
+import { startProxy } from '../../support/proxy.ts'
 
 /** The statements for the user `rotated`. */
 interface UserStatements {

@@ -1,12 +1,12 @@
 /** Declares the ZooKeeper entries of test/contract/bindings.ts. */
-import type { Binders } from '../../contract/bindings.js'
-import { latencyEnvironmentsOn } from '../../contract/latency-environment.js'
-import { declareZookeeperContracts } from '../../contract/zookeeper-contracts.js'
-import { startForSuite } from '../../contract/servers.js'
-import { standbySuite } from '../../contract/standby.suite.js'
-import { starvationSuite } from '../../contract/starvation.suite.js'
-import { slowRepliesSuite } from '../../faults/slow-replies.suite.js'
-import { startZookeeper } from '../../support/zookeeper/server.js'
+import type { Binders } from '../../contract/bindings.ts'
+import { latencyEnvironmentsOn } from '../../contract/latency-environment.ts'
+import { declareZookeeperContracts } from '../../contract/zookeeper-contracts.ts'
+import { startForSuite } from '../../contract/servers.ts'
+import { standbySuite } from '../../contract/standby.suite.ts'
+import { starvationSuite } from '../../contract/starvation.suite.ts'
+import { slowRepliesSuite } from '../../faults/slow-replies.suite.ts'
+import { startZookeeper } from '../../support/zookeeper/server.ts'
 
 const OBJECTS = {
   '3.8': ['lock', 'single-flight', 'once'],

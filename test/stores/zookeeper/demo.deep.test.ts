@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { runDemo } from '../../e2e/demo/run-demo.js'
-import { expectCounts, expectTurns, SHORT } from '../../e2e/demo/assertions.js'
-import { startZookeeper } from '../../support/zookeeper/server.js'
+import { runDemo } from '../../e2e/demo/run-demo.ts'
+import { expectCounts, expectTurns, SHORT } from '../../e2e/demo/assertions.ts'
+import { startZookeeper } from '../../support/zookeeper/server.ts'
 
 it('the demo runs both of its scenarios on a ZooKeeper given by --url', { timeout: 60_000 }, async () => {
   await using server = await startZookeeper()

@@ -1,10 +1,10 @@
 import { beforeAll } from 'vitest'
-import { connect } from '../../../src/index.js'
-import { firstConnectionSuite } from '../../contract/first-connection.suite.js'
-import { firstUseSuite } from '../../contract/first-use.suite.js'
-import { startForSuite } from '../../contract/servers.js'
-import { zookeeperEnvironment } from '../../contract/zookeeper-environment.js'
-import { startZookeeper } from '../../support/zookeeper/server.js'
+import { connect } from '../../../src/index.ts'
+import { firstConnectionSuite } from '../../contract/first-connection.suite.ts'
+import { firstUseSuite } from '../../contract/first-use.suite.ts'
+import { startForSuite } from '../../contract/servers.ts'
+import { zookeeperEnvironment } from '../../contract/zookeeper-environment.ts'
+import { startZookeeper } from '../../support/zookeeper/server.ts'
 
 const server = startForSuite(() => startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } }))
 const privateRoot = (password: string) => `${server().url.replace('//', `//app:${password}@`)}/private`

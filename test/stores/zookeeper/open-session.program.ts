@@ -1,5 +1,5 @@
 /** Opens and closes a session, then opens another and exits without closing it. */
-import { openTestSession } from '../../support/zookeeper/session.js'
+import { openTestSession } from '../../support/zookeeper/session.ts'
 
 const [url = ''] = process.argv.slice(2)
 const session = await openTestSession(url)

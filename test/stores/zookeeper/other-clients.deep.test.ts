@@ -1,8 +1,8 @@
 /** Nodes that other programs create or delete: real kazoo, go-zookeeper's names, other users and operators. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import type { Holdfast } from '../../../src/index.js'
-import { startKazoo, type Kazoo } from '../../support/zookeeper/kazoo.js'
-import { openFixture, type ZookeeperFixture } from './faults/fixture.js'
+import type { Holdfast } from '../../../src/index.ts'
+import { startKazoo, type Kazoo } from '../../support/zookeeper/kazoo.ts'
+import { openFixture, type ZookeeperFixture } from './faults/fixture.ts'
 
 const NO_DATA = Buffer.alloc(0)
 

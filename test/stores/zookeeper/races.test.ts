@@ -1,8 +1,8 @@
 /** Tests the checks that guard counters, job records and permits. Locks need none, because the server numbers their nodes. */
 import { describe } from 'vitest'
-import { startForSuite } from '../../contract/servers.js'
-import { connectRacers, declareRaces, RECORD_RACES, type Overtake } from '../../faults/databases/races.js'
-import { openFixture } from './faults/fixture.js'
+import { startForSuite } from '../../contract/servers.ts'
+import { connectRacers, declareRaces, RECORD_RACES, type Overtake } from '../../faults/databases/races.ts'
+import { openFixture } from './faults/fixture.ts'
 
 /**
  * Matches a request in which data follows the path: the JSON of a latch, or the UUID in a job's record, whose name

@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { connect } from '../../../src/index.js'
-import { expectToOutlast, PATIENT } from '../../contract/refusals.js'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import { startProxy } from '../../support/proxy.js'
-import { writeForServer } from '../../support/zookeeper/files.js'
-import { startZookeeper } from '../../support/zookeeper/server.js'
+import { connect } from '../../../src/index.ts'
+import { expectToOutlast, PATIENT } from '../../contract/refusals.ts'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import { startProxy } from '../../support/proxy.ts'
+import { writeForServer } from '../../support/zookeeper/files.ts'
+import { startZookeeper } from '../../support/zookeeper/server.ts'
 
 function startWithPassword(password: string): Promise<DatabaseServer> {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-logins-'))

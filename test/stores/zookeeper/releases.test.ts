@@ -1,7 +1,7 @@
 /** ZooKeeper layout 1: see test/compat/releases/README.md. */
-import { sharedObjectsSuite } from '../../compat/releases/shared-objects.suite.js'
-import { ServerStore } from '../../compat/releases/stores.js'
-import { startZookeeper } from '../../support/zookeeper/server.js'
+import { sharedObjectsSuite } from '../../compat/releases/shared-objects.suite.ts'
+import { ServerStore } from '../../compat/releases/stores.ts'
+import { startZookeeper } from '../../support/zookeeper/server.ts'
 
 const start = () => startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } })
 

@@ -1,12 +1,12 @@
 /** The nodes below a protected root are protected too. */
 import { createHash } from 'node:crypto'
 import { expect, test } from 'vitest'
-import { connect } from '../../../src/index.js'
-import type { Acl } from '../../../src/stores/zookeeper/clients/acl.js'
-import { NodeRequests } from '../../../src/stores/zookeeper/clients/requests.js'
-import { startForSuite } from '../../contract/servers.js'
-import { startZookeeper } from '../../support/zookeeper/server.js'
-import { openTestSession } from '../../support/zookeeper/session.js'
+import { connect } from '../../../src/index.ts'
+import type { Acl } from '../../../src/stores/zookeeper/clients/acl.ts'
+import { NodeRequests } from '../../../src/stores/zookeeper/clients/requests.ts'
+import { startForSuite } from '../../contract/servers.ts'
+import { startZookeeper } from '../../support/zookeeper/server.ts'
+import { openTestSession } from '../../support/zookeeper/session.ts'
 
 const server = startForSuite(() => startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } }))
 const [READ, WRITE, CREATE, DELETE, ADMIN, ALL] = [1, 2, 4, 8, 16, 31]

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import { startEnsemble } from '../../support/zookeeper/ensemble.js'
-import { fourLetterCommand, modeOf, startZookeeper } from '../../support/zookeeper/server.js'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import { startEnsemble } from '../../support/zookeeper/ensemble.ts'
+import { fourLetterCommand, modeOf, startZookeeper } from '../../support/zookeeper/server.ts'
 
 let server: DatabaseServer
 beforeAll(async () => {

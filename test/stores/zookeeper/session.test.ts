@@ -4,11 +4,11 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { ZOOKEEPER_VERSIONS } from '../../../tools/servers/zookeeper.mjs'
-import type { MultiOp, WatchEvent } from '../../../src/stores/zookeeper/clients/session.js'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import { openTestSession } from '../../support/zookeeper/session.js'
-import { startZookeeper } from '../../support/zookeeper/server.js'
-import { TS_LOADER } from '../../support/ts-loader.js'
+import type { MultiOp, WatchEvent } from '../../../src/stores/zookeeper/clients/session.ts'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import { openTestSession } from '../../support/zookeeper/session.ts'
+import { startZookeeper } from '../../support/zookeeper/server.ts'
+import { TS_LOADER } from '../../support/ts-loader.ts'
 
 const data = Buffer.from('data')
 

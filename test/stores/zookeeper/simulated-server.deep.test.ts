@@ -1,14 +1,14 @@
 /** The search trusts a simulated ZooKeeper. These tests replay its requests on a real one. */
 import { AssertionError } from 'node:assert'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
-import { Servers } from '../../sim/search/deployments.js'
-import { generateScenario } from '../../sim/search/generate.js'
-import { runScenario } from '../../sim/search/run.js'
-import { EVENT_XID, OP } from '../../sim/stores/zookeeper-protocol.js'
-import { replay, REPLAY_OPTIONS } from '../../sim/stores/zookeeper-replay.js'
-import type { ServerStep } from '../../sim/stores/zookeeper.js'
-import type { DatabaseServer } from '../../support/databases/server.js'
-import { startZookeeper } from '../../support/zookeeper/server.js'
+import { Servers } from '../../sim/search/deployments.ts'
+import { generateScenario } from '../../sim/search/generate.ts'
+import { runScenario } from '../../sim/search/run.ts'
+import { EVENT_XID, OP } from '../../sim/stores/zookeeper-protocol.ts'
+import { replay, REPLAY_OPTIONS } from '../../sim/stores/zookeeper-replay.ts'
+import type { ServerStep } from '../../sim/stores/zookeeper.ts'
+import type { DatabaseServer } from '../../support/databases/server.ts'
+import { startZookeeper } from '../../support/zookeeper/server.ts'
 
 const SEED_COUNT = 20
 

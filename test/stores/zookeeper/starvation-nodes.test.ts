@@ -1,14 +1,14 @@
 /** Tests the znodes that prevent starvation: permit reservations, and readers that overtake a waiting writer. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { newDelivery } from '../../../src/engine/engine.js'
-import { decideOvertake } from '../../../src/stores/zookeeper/sequential/stalled-readers.js'
-import type { ReservationSet } from '../../../src/engine/operations.js'
-import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.js'
-import type { Holdfast } from '../../../src/index.js'
-import { engineOf } from '../../contract/latency-environment.js'
-import { eventually } from '../../support/eventually.js'
-import { openFixture, type ZookeeperFixture } from './faults/fixture.js'
+import { newDelivery } from '../../../src/engine/engine.ts'
+import { decideOvertake } from '../../../src/stores/zookeeper/sequential/stalled-readers.ts'
+import type { ReservationSet } from '../../../src/engine/operations.ts'
+import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.ts'
+import type { Holdfast } from '../../../src/index.ts'
+import { engineOf } from '../../contract/latency-environment.ts'
+import { eventually } from '../../support/eventually.ts'
+import { openFixture, type ZookeeperFixture } from './faults/fixture.ts'
 
 const LONG_MS = 600_000
 

@@ -3,7 +3,7 @@ import { createConnection as connectMariadb } from 'mariadb'
 import { createConnection as connectMysql2 } from 'mysql2/promise'
 import pg from 'pg'
 import postgres from 'postgres'
-import type { RunQuery } from './server.suite.js'
+import type { RunQuery } from './server.suite.ts'
 
 const queryWithPg: RunQuery = async (connectionString, statement) => {
   const client = new pg.Client({ connectionString })

@@ -19,7 +19,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { cached } from '../../../tools/servers/debian.mjs'
-import { launch, SERVER_USER } from './processes.js'
+import { launch, SERVER_USER } from './processes.ts'
 
 /** The command that initializes a data directory. */
 export interface InitCommand {

@@ -1,10 +1,10 @@
 /** Semi-synchronous replication of MySQL and MariaDB. */
-import { eventually } from '../eventually.js'
-import { PASSWORD, USER } from './access.js'
-import { MYSQL_CLIENTS } from './clients.js'
-import { startMariadb, startMysql } from './mysql.js'
-import type { Replication } from './replicated.js'
-import type { DatabaseOptions, DatabaseServer } from './server.js'
+import { eventually } from '../eventually.ts'
+import { PASSWORD, USER } from './access.ts'
+import { MYSQL_CLIENTS } from './clients.ts'
+import { startMariadb, startMysql } from './mysql.ts'
+import type { Replication } from './replicated.ts'
+import type { DatabaseOptions, DatabaseServer } from './server.ts'
 
 /** Whether a commit waits for the replica before other sessions can see it, or afterwards. */
 export type WaitPoint = 'AFTER_SYNC' | 'AFTER_COMMIT'

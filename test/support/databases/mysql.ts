@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createConnection } from 'mysql2/promise'
-import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
-import { type InitCommand, copyInitialData } from './initial-data.js'
-import { type DatabaseOptions, type DatabaseServer, startServer } from './server.js'
+import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.ts'
+import { type InitCommand, copyInitialData } from './initial-data.ts'
+import { type DatabaseOptions, type DatabaseServer, startServer } from './server.ts'
 
 const DATABASE = 'test'
 const SETUP = [

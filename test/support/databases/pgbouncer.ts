@@ -1,9 +1,9 @@
 import { chownSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
-import { logIn } from './postgres.js'
-import { SERVER_USER } from './processes.js'
-import { type DatabaseServer, type ServerOptions, startServer } from './server.js'
+import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.ts'
+import { logIn } from './postgres.ts'
+import { SERVER_USER } from './processes.ts'
+import { type DatabaseServer, type ServerOptions, startServer } from './server.ts'
 
 export interface PgbouncerOptions extends ServerOptions {
   /** The upstream PostgreSQL server. */

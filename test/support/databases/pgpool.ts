@@ -1,12 +1,12 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePort } from '../ports.js'
-import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
-import { logIn } from './postgres.js'
-import { processTree } from './processes.js'
-import type { ReplicatedDatabase } from './replicated.js'
-import { type DatabaseServer, type ServerOptions, startServer } from './server.js'
+import { freePort } from '../ports.ts'
+import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.ts'
+import { logIn } from './postgres.ts'
+import { processTree } from './processes.ts'
+import type { ReplicatedDatabase } from './replicated.ts'
+import { type DatabaseServer, type ServerOptions, startServer } from './server.ts'
 
 /** Starts Pgpool-II, which sends every statement that it takes for a read to the standby. */
 export async function startPgpool(

@@ -3,12 +3,12 @@ import { execFile } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { eventually } from '../eventually.js'
-import { PASSWORD, USER } from './access.js'
-import { POSTGRES_CLIENTS } from './clients.js'
-import { startPostgres } from './postgres.js'
-import type { Replication } from './replicated.js'
-import type { DatabaseOptions, DatabaseServer } from './server.js'
+import { eventually } from '../eventually.ts'
+import { PASSWORD, USER } from './access.ts'
+import { POSTGRES_CLIENTS } from './clients.ts'
+import { startPostgres } from './postgres.ts'
+import type { Replication } from './replicated.ts'
+import type { DatabaseOptions, DatabaseServer } from './server.ts'
 
 const { pg: query } = POSTGRES_CLIENTS
 const run = promisify(execFile)

@@ -2,9 +2,9 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
-import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.js'
-import { copyInitialData } from './initial-data.js'
-import { type DatabaseOptions, type DatabaseServer, startServer } from './server.js'
+import { PASSWORD, binDirectoryOf, urlOf, USER } from './access.ts'
+import { copyInitialData } from './initial-data.ts'
+import { type DatabaseOptions, type DatabaseServer, startServer } from './server.ts'
 
 const DEFAULTS = {
   // `tools/servers/databases.mjs` does not install the compiler.

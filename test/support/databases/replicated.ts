@@ -1,7 +1,7 @@
 /** A real database primary whose commits wait for one standby, behind a replication link that can be cut. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Proxy, startProxy } from '../proxy.js'
-import type { DatabaseServer } from './server.js'
+import { type Proxy, startProxy } from '../proxy.ts'
+import type { DatabaseServer } from './server.ts'
 
 /** How a commit's wait for the standby is ended: by cancelling its statement, or by terminating its session. */
 export type Interruption = 'cancel' | 'terminate'

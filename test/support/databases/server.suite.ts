@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import type { DatabaseServer } from './server.js'
+import type { DatabaseServer } from './server.ts'
 
 /** Runs one statement on a new connection and returns the rows. */
 export type RunQuery = (url: string, statement: string) => Promise<readonly unknown[]>

@@ -5,9 +5,9 @@ import { chownSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { eventually } from '../eventually.js'
-import { freePort } from '../ports.js'
-import { isAnyRunning, launch, SERVER_USER, signal, processTree } from './processes.js'
+import { eventually } from '../eventually.ts'
+import { freePort } from '../ports.ts'
+import { isAnyRunning, launch, SERVER_USER, signal, processTree } from './processes.ts'
 
 export interface ServerOptions {
   /** Server settings by name, which override the defaults. */

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort } from '../ports.js'
+import { freePort } from '../ports.ts'
 
 /** A statement, or its reply, that the proxy holds back. */
 export interface HeldStatement {

@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
 import { ensureCurator } from '../../../tools/servers/curator.mjs'
-import { parseTurn, type Turn, type TurnsPlan } from '../java-turns.js'
-import { findJava } from './server.js'
+import { parseTurn, type Turn, type TurnsPlan } from '../java-turns.ts'
+import { findJava } from './server.ts'
 
 /** The Curator recipe to use. For example, `permits:3` is a semaphore with three permits. */
 export type CuratorObject = 'lock' | 'read' | 'write' | 'leader' | `permits:${number}`

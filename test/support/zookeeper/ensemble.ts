@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type TcpProxy, startTcpProxy } from '../databases/tcp-proxy.js'
-import { type DatabaseServer, startServer } from '../databases/server.js'
-import { freePort } from '../ports.js'
-import { modeOf, zookeeperSpec, type ZookeeperOptions } from './server.js'
+import { type TcpProxy, startTcpProxy } from '../databases/tcp-proxy.ts'
+import { type DatabaseServer, startServer } from '../databases/server.ts'
+import { freePort } from '../ports.ts'
+import { modeOf, zookeeperSpec, type ZookeeperOptions } from './server.ts'
 
 const TRIES = 3
 const LEADER_WITHIN_MS = 20_000

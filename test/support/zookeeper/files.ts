@@ -1,6 +1,6 @@
 import { chownSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { SERVER_USER } from '../databases/processes.js'
+import { SERVER_USER } from '../databases/processes.ts'
 
 /** Writes a file, and makes the server's user the owner of the file and its directory. */
 export function writeForServer(path: string, text: string): void {

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { startServer, type DatabaseServer } from '../databases/server.js'
-import { writeForServer } from './files.js'
-import { zookeeperSpec } from './server.js'
+import { startServer, type DatabaseServer } from '../databases/server.ts'
+import { writeForServer } from './files.ts'
+import { zookeeperSpec } from './server.ts'
 
 const PROGRAM = fileURLToPath(new URL('Seed.java', import.meta.url))
 

@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { findZookeeper } from '../../../tools/servers/zookeeper.mjs'
-import { type DatabaseServer, type ServerSpec, type ServerOptions, startServer } from '../databases/server.js'
-import { writeForServer } from './files.js'
+import { type DatabaseServer, type ServerSpec, type ServerOptions, startServer } from '../databases/server.ts'
+import { writeForServer } from './files.ts'
 
 export interface ZookeeperOptions extends ServerOptions {
   /** A non-default version, as named in `tools/servers/zookeeper.mjs`. */

@@ -1,7 +1,7 @@
-import { systemClock } from '../../../src/util/clock.js'
-import { openSession, parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
-import type { SessionConfig } from '../../../src/stores/zookeeper/clients/session.js'
-import type { ClientSession } from '../../../src/stores/zookeeper/clients/client-session.js'
+import { systemClock } from '../../../src/util/clock.ts'
+import { openSession, parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.ts'
+import type { SessionConfig } from '../../../src/stores/zookeeper/clients/session.ts'
+import type { ClientSession } from '../../../src/stores/zookeeper/clients/client-session.ts'
 
 /** Opens a session that can be closed with `await using`. */
 export async function openTestSession(

@@ -1,6 +1,6 @@
 /** Tests how benchmark results are collected and become docs/design/benchmarks.md. */
 import { expect, test } from 'vitest'
-import { CASES } from '../../../bench/cases/index.js'
+import { CASES } from '../../../bench/cases/index.ts'
 import {
   LOCK,
   LOCK_ON_NODE_REDIS,
@@ -8,12 +8,12 @@ import {
   SIMPLE_REDIS_MUTEX,
   type Contender,
 } from '../../../bench/contenders/index.mjs'
-import { formatTable, generatePage } from '../../../bench/page/page.js'
-import { loadResults, replaceResult, type Result } from '../../../bench/page/results.js'
-import { interleave, type Case } from '../../../bench/support/case.js'
-import { median } from '../../../bench/support/statistics.js'
-import { joinTables, tabulate } from '../../../bench/support/table.js'
-import { readPage } from '../../support/manual.js'
+import { formatTable, generatePage } from '../../../bench/page/page.ts'
+import { loadResults, replaceResult, type Result } from '../../../bench/page/results.ts'
+import { interleave, type Case } from '../../../bench/support/case.ts'
+import { median } from '../../../bench/support/statistics.ts'
+import { joinTables, tabulate } from '../../../bench/support/table.ts'
+import { readPage } from '../../support/manual.ts'
 
 test('docs/design/benchmarks.md is generated from a result for every workload', async () => {
   const titlesOf = (items: readonly { readonly title: string }[]) => items.map(({ title }) => title)

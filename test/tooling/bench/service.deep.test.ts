@@ -4,7 +4,7 @@ import {
   planPayments,
   summariseTurns,
   verifyWrites,
-} from '../../../bench/support/service.js'
+} from '../../../bench/support/service.ts'
 
 const served = (...latencies: number[]) => latencies.map((latencyMs) => ({ status: '200', latencyMs }))
 const TURN = { answers: [served(10), served(30, 12)], stored: 3, cpuMs: 6, memoryMb: 90 }

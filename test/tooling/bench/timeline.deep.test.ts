@@ -7,7 +7,7 @@ import {
   verifyWaiting,
   type RoundInfo,
   type Timeline,
-} from '../../../bench/support/timeline.js'
+} from '../../../bench/support/timeline.ts'
 
 type Turn = readonly [caller: number, requestedAt: number, acquiredAt: number, releasedAt: number]
 

@@ -6,7 +6,7 @@ import {
   summarise,
   verifyLimit,
   type Outcome,
-} from '../../../bench/support/traffic.js'
+} from '../../../bench/support/traffic.ts'
 
 const CALL: Outcome = { process: 0, at: 100, names: [1], holdMs: 0, waitMs: 300 }
 

@@ -1,13 +1,13 @@
 /** Tests how the checker treats failovers and expiry, on synthetic histories. */
 import { describe, expect, test } from 'vitest'
-import { parseArguments } from '../../../safety/runner/arguments.js'
-import { summariseCauses } from '../../../safety/report/cause-summary.js'
-import { measureRegrants } from '../../../safety/checks/liveness.js'
-import type { RollbackCause } from '../../../safety/checks/causes.js'
-import { summariseHistory } from '../../../safety/report/history-summary.js'
-import { renderReport } from '../../../safety/report/report-page.js'
-import { TOPOLOGIES } from '../../../safety/topologies/topology.js'
-import { A, B, Scenario, LOCK, TTL } from './scenario.js'
+import { parseArguments } from '../../../safety/runner/arguments.ts'
+import { summariseCauses } from '../../../safety/report/cause-summary.ts'
+import { measureRegrants } from '../../../safety/checks/liveness.ts'
+import type { RollbackCause } from '../../../safety/checks/causes.ts'
+import { summariseHistory } from '../../../safety/report/history-summary.ts'
+import { renderReport } from '../../../safety/report/report-page.ts'
+import { TOPOLOGIES } from '../../../safety/topologies/topology.ts'
+import { A, B, Scenario, LOCK, TTL } from './scenario.ts'
 
 const newScenario = (): Scenario => new Scenario()
 

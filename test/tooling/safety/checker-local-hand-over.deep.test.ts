@@ -1,6 +1,6 @@
 /** Tests the checker on local hand-overs, in which callers of one process pass on a lock under the same owner. */
 import { describe, expect, test } from 'vitest'
-import { A, Scenario, LOCK } from './scenario.js'
+import { A, Scenario, LOCK } from './scenario.ts'
 
 const newScenario = (): Scenario => new Scenario()
 

@@ -1,7 +1,7 @@
 /** Tests the checks that are specific to one kind of lock, on synthetic histories. */
 import { describe, expect, test } from 'vitest'
-import type { LockSpec } from '../../../safety/workloads/lock-specs.js'
-import { A, B, Scenario, LOCK } from './scenario.js'
+import type { LockSpec } from '../../../safety/workloads/lock-specs.ts'
+import { A, B, Scenario, LOCK } from './scenario.ts'
 
 const C = 'client-c:1'
 const scenarioFor = (spec: Omit<LockSpec, 'name'>): Scenario => new Scenario([{ name: LOCK, ...spec }])

@@ -1,10 +1,10 @@
 /** Tests which grants the checker treats as acknowledged, and which overlaps a failover explains. */
 import { describe, expect, test } from 'vitest'
-import { deploymentsOf, titleOf, type Acks } from '../../../safety/runner/deployments.js'
-import type { Reply } from '../../support/proxy.js'
-import type { CoordinatorEvent } from '../../../safety/history/events.js'
-import { ReplicationObserver } from '../../../safety/runner/replication-observer.js'
-import { A, B, Scenario } from './scenario.js'
+import { deploymentsOf, titleOf, type Acks } from '../../../safety/runner/deployments.ts'
+import type { Reply } from '../../support/proxy.ts'
+import type { CoordinatorEvent } from '../../../safety/history/events.ts'
+import { ReplicationObserver } from '../../../safety/runner/replication-observer.ts'
+import { A, B, Scenario } from './scenario.ts'
 
 /** A history with two replicas, in which the first worker learns the replica count at the start. */
 const replicated = (acks: Acks, inStep = 2): Scenario =>

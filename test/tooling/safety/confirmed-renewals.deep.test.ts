@@ -1,10 +1,10 @@
 /** Tests what the checker excuses with Sentinels and in a cluster, on synthetic histories. */
 import { describe, expect, test } from 'vitest'
-import { checkCoverage } from '../../../safety/checks/checker.js'
-import { MUTANTS } from '../../../safety/mutants.js'
-import { TOPOLOGY_PLANS } from '../../../safety/topologies/plans.js'
-import { TOPOLOGIES } from '../../../safety/topologies/topology.js'
-import { A, B, LOCK, Scenario } from './scenario.js'
+import { checkCoverage } from '../../../safety/checks/checker.ts'
+import { MUTANTS } from '../../../safety/mutants.ts'
+import { TOPOLOGY_PLANS } from '../../../safety/topologies/plans.ts'
+import { TOPOLOGIES } from '../../../safety/topologies/topology.ts'
+import { A, B, LOCK, Scenario } from './scenario.ts'
 
 const newScenario = (hasWitness: boolean): Scenario =>
   new Scenario(undefined, { acks: 2, replicas: 2, hasWitness })

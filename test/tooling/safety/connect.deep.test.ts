@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { connect } from '../../../safety/worker/connect.js'
-import { CLIENTS } from '../../../safety/worker/protocol.js'
-import { startProxy } from '../../support/proxy.js'
-import { startRedis } from '../../support/server.js'
+import { connect } from '../../../safety/worker/connect.ts'
+import { CLIENTS } from '../../../safety/worker/protocol.ts'
+import { startProxy } from '../../support/proxy.ts'
+import { startRedis } from '../../support/server.ts'
 
 const ATTEMPTS = 20
 

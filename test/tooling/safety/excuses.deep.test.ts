@@ -1,9 +1,9 @@
 /** The safety checker excuses only what an injected fault can have caused: on that key, afterwards, and briefly. */
 import { describe, expect, test } from 'vitest'
-import { slotOf } from '../../../src/stores/redis/clients/slot.js'
-import type { Votes } from '../../../safety/history/events.js'
-import type { RollbackCause } from '../../../safety/checks/causes.js'
-import { A, B, Scenario, LOCK } from './scenario.js'
+import { slotOf } from '../../../src/stores/redis/clients/slot.ts'
+import type { Votes } from '../../../safety/history/events.ts'
+import type { RollbackCause } from '../../../safety/checks/causes.ts'
+import { A, B, Scenario, LOCK } from './scenario.ts'
 
 const C = 'client-c:1'
 

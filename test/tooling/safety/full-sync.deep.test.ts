@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { expect, test } from 'vitest'
-import { checkWatchdogExpiry } from '../../../safety/checks/expiry.js'
-import { topologyFault } from '../../../safety/faults/fault.js'
-import { REPLICAS_FAULTS } from '../../../safety/faults/replicas.js'
-import { Coordinator } from '../../../safety/runner/coordinator.js'
-import { lockSpecsFor } from '../../../safety/workloads/lock-specs.js'
+import { checkWatchdogExpiry } from '../../../safety/checks/expiry.ts'
+import { topologyFault } from '../../../safety/faults/fault.ts'
+import { REPLICAS_FAULTS } from '../../../safety/faults/replicas.ts'
+import { Coordinator } from '../../../safety/runner/coordinator.ts'
+import { lockSpecsFor } from '../../../safety/workloads/lock-specs.ts'
 
 /** Makes each replica need several leases to load a snapshot. */
 const slowLoading = topologyFault('replicas', 'slow loading', async ({ servers }) => {

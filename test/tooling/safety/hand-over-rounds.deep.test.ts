@@ -1,11 +1,11 @@
 /** Tests which rounds of the hand-over workload reach the wake-up check. */
 import { expect, test } from 'vitest'
-import { Random } from '../../../safety/random.js'
-import { HAND_OVER_PREFIX, handOverRound } from '../../../safety/workloads/hand-overs.js'
-import { connect } from '../../../src/index.js'
-import { eventually } from '../../support/eventually.js'
-import { startProxy } from '../../support/proxy.js'
-import { startRedis } from '../../support/server.js'
+import { Random } from '../../../safety/random.ts'
+import { HAND_OVER_PREFIX, handOverRound } from '../../../safety/workloads/hand-overs.ts'
+import { connect } from '../../../src/index.ts'
+import { eventually } from '../../support/eventually.ts'
+import { startProxy } from '../../support/proxy.ts'
+import { startRedis } from '../../support/server.ts'
 
 /** Always picks the plain lock. */
 class FirstChoice extends Random {

@@ -1,7 +1,7 @@
 /** Tests the wake-up check on synthetic histories. */
 import { expect, test } from 'vitest'
-import { LOST_NOTIFICATIONS_FAULT_NAME } from '../../../safety/workloads/hand-overs.js'
-import { Scenario } from './scenario.js'
+import { LOST_NOTIFICATIONS_FAULT_NAME } from '../../../safety/workloads/hand-overs.ts'
+import { Scenario } from './scenario.ts'
 
 const lock = 'handed on by 1.1: lock'
 

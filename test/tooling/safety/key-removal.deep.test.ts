@@ -1,10 +1,10 @@
 /** Tests that the data-loss faults record exactly the holders that they removed. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
-import type { CoordinatorEvent } from '../../../safety/history/events.js'
-import { now } from '../../../safety/history/journal.js'
-import { evictRandomKeys, flushAll } from '../../../safety/faults/key-removal.js'
-import type { LockSpec } from '../../../safety/workloads/lock-specs.js'
-import { startRedis, type RedisServer } from '../../support/server.js'
+import type { CoordinatorEvent } from '../../../safety/history/events.ts'
+import { now } from '../../../safety/history/journal.ts'
+import { evictRandomKeys, flushAll } from '../../../safety/faults/key-removal.ts'
+import type { LockSpec } from '../../../safety/workloads/lock-specs.ts'
+import { startRedis, type RedisServer } from '../../support/server.ts'
 
 const LOCKS: readonly LockSpec[] = Array.from({ length: 40 }, (_, i) => ({
   kind: 'lock',

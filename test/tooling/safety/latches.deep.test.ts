@@ -1,9 +1,9 @@
 /** Tests the latch check on synthetic histories, and the time limit of its workload. */
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { mayRemain } from '../../../safety/checks/leftovers.js'
-import { latchRound } from '../../../safety/workloads/latches.js'
-import { connect, ManualClock } from '../../../src/index.js'
-import { Scenario } from './scenario.js'
+import { mayRemain } from '../../../safety/checks/leftovers.ts'
+import { latchRound } from '../../../safety/workloads/latches.ts'
+import { connect, ManualClock } from '../../../src/index.ts'
+import { Scenario } from './scenario.ts'
 
 const latch = 'latch of 1.1#1'
 

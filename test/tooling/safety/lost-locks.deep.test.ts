@@ -1,7 +1,7 @@
 /** Tests how the checker judges the restart pause and the refusal during evictions, on synthetic histories. */
 import { describe, expect, test } from 'vitest'
-import type { LockKind } from '../../../safety/workloads/lock-specs.js'
-import { A, B, LOCK, Scenario } from './scenario.js'
+import type { LockKind } from '../../../safety/workloads/lock-specs.ts'
+import { A, B, LOCK, Scenario } from './scenario.ts'
 
 const C = 'client-b:2'
 const LONG_LEASE = { ttlMs: 5_000, leased: true } as const

@@ -1,8 +1,8 @@
 /** The deep run runs the mutants. These tests keep their list complete, and notice a rename that breaks one. */
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { CHECKS } from '../../../safety/checks/findings.js'
-import { MUTANTS } from '../../../safety/mutants.js'
+import { CHECKS } from '../../../safety/checks/findings.ts'
+import { MUTANTS } from '../../../safety/mutants.ts'
 
 /** These fail only on the synthetic histories of checker.deep.test.ts and starvation.test.ts. */
 const WITHOUT_MUTANT = ['revival', 'lateness', 'waiting', 'final', 'exit', 'remains', 'coverage']

@@ -4,7 +4,7 @@ import {
   parsePosition,
   OffsetTracker,
   type ReplicationPosition,
-} from '../../../safety/topologies/offset-tracker.js'
+} from '../../../safety/topologies/offset-tracker.ts'
 
 const writes = (stream: string, offset: number): ReplicationPosition => ({
   stream,

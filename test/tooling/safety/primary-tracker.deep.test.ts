@@ -1,6 +1,6 @@
 /** Tests how `PrimaryTracker` detects discarded writes, using synthetic role reports. */
 import { expect, test } from 'vitest'
-import { PrimaryTracker, type RoleReport } from '../../../safety/topologies/primary-tracker.js'
+import { PrimaryTracker, type RoleReport } from '../../../safety/topologies/primary-tracker.ts'
 
 /** `refuses` stands for a primary that rejects writes because it has no replicas. */
 type ReportedRole = RoleReport<object>['role'] | 'refuses'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { RedisAdmin } from '../../../safety/topologies/admin/redis.js'
-import { startRedis } from '../../support/server.js'
+import { RedisAdmin } from '../../../safety/topologies/admin/redis.ts'
+import { startRedis } from '../../support/server.ts'
 
 test('`RedisAdmin` retries until a paused server resumes', async () => {
   await using server = await startRedis()

@@ -1,12 +1,12 @@
 /** Tests the report of the safety run on synthetic histories. */
 import { serialize } from 'node:v8'
 import { expect, test } from 'vitest'
-import { summariseHistory } from '../../../safety/report/history-summary.js'
-import { renderReport, type DeploymentResult } from '../../../safety/report/report-page.js'
-import type { Verdict } from '../../faults/limits/fixture.js'
-import { renderKnownLimits } from '../../faults/limits/report-section.js'
-import { KNOWN_LIMITS } from '../../faults/limits/known-limits.js'
-import { A, B, Scenario, LOCK } from './scenario.js'
+import { summariseHistory } from '../../../safety/report/history-summary.ts'
+import { renderReport, type DeploymentResult } from '../../../safety/report/report-page.ts'
+import type { Verdict } from '../../faults/limits/fixture.ts'
+import { renderKnownLimits } from '../../faults/limits/report-section.ts'
+import { KNOWN_LIMITS } from '../../faults/limits/known-limits.ts'
+import { A, B, Scenario, LOCK } from './scenario.ts'
 
 /** Ten of three shared permits are out for 15 ms, and a shared latch opens 5 ms before its second count-down. */
 function sharedOverlaps(): Scenario {

@@ -1,6 +1,6 @@
 /** A builder for synthetic histories, which runs the safety checks on them. */
-import { checkHistory, checkPartialHistory } from '../../../safety/checks/checker.js'
-import type { Check } from '../../../safety/checks/findings.js'
+import { checkHistory, checkPartialHistory } from '../../../safety/checks/checker.ts'
+import type { Check } from '../../../safety/checks/findings.ts'
 import type {
   CallEvent,
   Entry,
@@ -8,10 +8,10 @@ import type {
   ProcessEvent,
   RunConfig,
   CoordinatorEvent,
-} from '../../../safety/history/events.js'
-import { overlapsOf } from '../../../safety/checks/overlaps.js'
-import { History } from '../../../safety/history/history.js'
-import { withMembers, type LockSpec } from '../../../safety/workloads/lock-specs.js'
+} from '../../../safety/history/events.ts'
+import { overlapsOf } from '../../../safety/checks/overlaps.ts'
+import { History } from '../../../safety/history/history.ts'
+import { withMembers, type LockSpec } from '../../../safety/workloads/lock-specs.ts'
 
 export const LOCK = 'stock'
 export const TTL = 1_000

@@ -1,8 +1,8 @@
 /** Tests the checkers for shared latches and semaphores on synthetic histories. */
 import { expect, test } from 'vitest'
-import { TOTAL_PERMITS } from '../../../safety/workloads/unleased-permits.js'
-import { SHARED_LATCH_COUNT } from '../../../safety/workloads/shared-objects.js'
-import { Scenario } from './scenario.js'
+import { TOTAL_PERMITS } from '../../../safety/workloads/unleased-permits.ts'
+import { SHARED_LATCH_COUNT } from '../../../safety/workloads/shared-objects.ts'
+import { Scenario } from './scenario.ts'
 
 const latch = 'latch of all#1'
 const semaphore = 'unleased permits of all#1'

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import type { JournalLine } from '../../../safety/history/events.js'
-import { now } from '../../../safety/history/journal.js'
-import { StallDetector } from '../../../safety/worker/stall-detector.js'
+import type { JournalLine } from '../../../safety/history/events.ts'
+import { now } from '../../../safety/history/journal.ts'
+import { StallDetector } from '../../../safety/worker/stall-detector.ts'
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'hrtime'] }))
 afterEach(() => void vi.useRealTimers())

@@ -1,14 +1,14 @@
 import { describe, expect, test } from 'vitest'
-import type { CallEvent } from '../../../safety/history/events.js'
-import { checkCoverage } from '../../../safety/checks/checker.js'
+import type { CallEvent } from '../../../safety/history/events.ts'
+import { checkCoverage } from '../../../safety/checks/checker.ts'
 import {
   checkStarvation,
   countWriterWaits,
   HIGH_LATENCY_FAULT_NAME,
-} from '../../../safety/checks/starvation.js'
-import type { LockSpec } from '../../../safety/workloads/lock-specs.js'
-import { mayRemain } from '../../../safety/checks/leftovers.js'
-import { A, B, Scenario, LOCK } from './scenario.js'
+} from '../../../safety/checks/starvation.ts'
+import type { LockSpec } from '../../../safety/workloads/lock-specs.ts'
+import { mayRemain } from '../../../safety/checks/leftovers.ts'
+import { A, B, Scenario, LOCK } from './scenario.ts'
 
 type Invoked = Partial<Omit<Extract<CallEvent, { is: 'invoke' }>, 'is'>>
 

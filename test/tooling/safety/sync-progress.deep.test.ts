@@ -1,6 +1,6 @@
 /** Tests which part of a full sync counts as a fault. */
 import { expect, test } from 'vitest'
-import { SyncProgress, type AckRule } from '../../../safety/faults/sync-progress.js'
+import { SyncProgress, type AckRule } from '../../../safety/faults/sync-progress.ts'
 
 /** A replica that waits for its snapshot, or the offset of one that is online. It is 0 while the replica loads. */
 type Replica = 'waits' | number

@@ -1,8 +1,8 @@
 /** Tests the checker for unleased semaphores on synthetic histories. */
 import { expect, test } from 'vitest'
-import { UNLEASED_PREFIX, TOTAL_PERMITS } from '../../../safety/workloads/unleased-permits.js'
-import { mayRemain } from '../../../safety/checks/leftovers.js'
-import { Scenario } from './scenario.js'
+import { UNLEASED_PREFIX, TOTAL_PERMITS } from '../../../safety/workloads/unleased-permits.ts'
+import { mayRemain } from '../../../safety/checks/leftovers.ts'
+import { Scenario } from './scenario.ts'
 
 const semaphore = `${UNLEASED_PREFIX}1.1#1`
 

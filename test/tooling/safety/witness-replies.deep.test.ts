@@ -1,9 +1,9 @@
 /** Tests which replies of a witness the run records as grounds to write off a replica. */
 import { expect, test } from 'vitest'
-import type { CoordinatorEvent } from '../../../safety/history/events.js'
-import { now } from '../../../safety/history/journal.js'
-import { ReplicationObserver } from '../../../safety/runner/replication-observer.js'
-import type { Value } from '../../support/resp.js'
+import type { CoordinatorEvent } from '../../../safety/history/events.ts'
+import { now } from '../../../safety/history/journal.ts'
+import { ReplicationObserver } from '../../../safety/runner/replication-observer.ts'
+import type { Value } from '../../support/resp.ts'
 
 function recordedAfter(replies: Record<string, Value>): CoordinatorEvent[] {
   const events: CoordinatorEvent[] = []

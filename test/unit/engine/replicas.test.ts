@@ -1,7 +1,7 @@
 /** Parsing the replica lines of INFO, as Redis 7.0, Redis 8.6 and Valkey 9 print them. */
 import { describe, expect, it } from 'vitest'
-import { parseInfoFields } from '../../../src/stores/redis/clients/replies.js'
-import { listedReplicas } from '../../../src/engine/replicas.js'
+import { parseInfoFields } from '../../../src/stores/redis/clients/replies.ts'
+import { listedReplicas } from '../../../src/engine/replicas.ts'
 
 const listed = (...lines: readonly string[]) =>
   listedReplicas(

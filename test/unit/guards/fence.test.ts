@@ -1,7 +1,7 @@
 /** Guards that are given a lease. */
 import { afterEach, beforeEach, describe, expect, expectTypeOf, test } from 'vitest'
-import { connect, ManualClock, SqlGuard, TokenFloor } from '../../../src/index.js'
-import type { FencedLease, Holdfast, Lease, SqlQuery } from '../../../src/index.js'
+import { connect, ManualClock, SqlGuard, TokenFloor } from '../../../src/index.ts'
+import type { FencedLease, Holdfast, Lease, SqlQuery } from '../../../src/index.ts'
 
 const LOST = { code: 'HOLDFAST_LEASE_LOST' }
 const guard = new SqlGuard()

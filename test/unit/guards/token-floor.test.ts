@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { HoldfastError, StaleTokenError, TokenFloor } from '../../../src/index.js'
+import { HoldfastError, StaleTokenError, TokenFloor } from '../../../src/index.ts'
 
 test('TokenFloor accepts equal and higher tokens, and remembers the highest', () => {
   const floor = new TokenFloor('the report')

@@ -1,7 +1,7 @@
 /** The error for an `at` in the wrong unit, and the warning for one that never changes. */
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { ManualClock } from '../../../src/index.js'
-import { inMemory } from '../otel/metrics-collector.js'
+import { ManualClock } from '../../../src/index.ts'
+import { inMemory } from '../otel/metrics-collector.ts'
 
 const NOW_MS = Date.UTC(2030, 0, 31)
 const DAY_MS = 86_400_000

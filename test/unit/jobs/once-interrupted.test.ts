@@ -1,24 +1,24 @@
 /** What the record of a job says after its host has died at the claim, or has lost the store as the job ended. */
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
-import { newDelivery } from '../../../src/engine/engine.js'
-import { tickNameOf } from '../../../src/engine/operations/tick.js'
-import { listJobs, resetJob } from '../../../src/jobs/job-status.js'
-import { runOnce } from '../../../src/jobs/once.js'
-import { Runtime } from '../../../src/lease/runtime.js'
-import { PlainLeaseLock } from '../../../src/locks/single-lock.js'
-import { resolveHoldfastOptions } from '../../../src/options/options.js'
-import type { JobLease, OnceOptions } from '../../../src/index.js'
-import { MemoryStore } from '../../../src/stores/memory/store.js'
-import { ManualClock, pause } from '../../../src/util/clock.js'
-import { collectEvents } from '../../contract/events.js'
+import { newDelivery } from '../../../src/engine/engine.ts'
+import { tickNameOf } from '../../../src/engine/operations/tick.ts'
+import { listJobs, resetJob } from '../../../src/jobs/job-status.ts'
+import { runOnce } from '../../../src/jobs/once.ts'
+import { Runtime } from '../../../src/lease/runtime.ts'
+import { PlainLeaseLock } from '../../../src/locks/single-lock.ts'
+import { resolveHoldfastOptions } from '../../../src/options/options.ts'
+import type { JobLease, OnceOptions } from '../../../src/index.ts'
+import { MemoryStore } from '../../../src/stores/memory/store.ts'
+import { ManualClock, pause } from '../../../src/util/clock.ts'
+import { collectEvents } from '../../contract/events.ts'
 import {
   InterceptingEngine,
   neverReply,
   trackPromise,
   unavailable,
-} from '../../support/intercepting-engine.js'
-import { interceptOnce } from '../../support/interceptors.js'
+} from '../../support/intercepting-engine.ts'
+import { interceptOnce } from '../../support/interceptors.ts'
 
 const JOB = { type: 'lock', name: 'x', displayName: 'x' } as const
 const LEASE_MS = 30_000

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { connect, ManualClock } from '../../../src/index.js'
+import { connect, ManualClock } from '../../../src/index.ts'
 
 test("once() names a ManualClock's start time as the reason why it refuses today's date", async () => {
   await using holdfast = await connect('memory:', { clock: new ManualClock() })

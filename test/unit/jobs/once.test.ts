@@ -1,22 +1,22 @@
 /** The parts of `once()` that do not depend on the store. The rest is in test/contract/once.suite.ts. */
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { EngineError, newDelivery } from '../../../src/engine/engine.js'
-import { runNameOf, tickNameOf } from '../../../src/engine/operations/tick.js'
-import { connect, ManualClock, type OnceOptions } from '../../../src/index.js'
-import { listJobs, resetJob } from '../../../src/jobs/job-status.js'
-import { runOnce } from '../../../src/jobs/once.js'
-import { Gate } from '../../contract/concurrency.js'
-import { collectEvents } from '../../contract/events.js'
+import { EngineError, newDelivery } from '../../../src/engine/engine.ts'
+import { runNameOf, tickNameOf } from '../../../src/engine/operations/tick.ts'
+import { connect, ManualClock, type OnceOptions } from '../../../src/index.ts'
+import { listJobs, resetJob } from '../../../src/jobs/job-status.ts'
+import { runOnce } from '../../../src/jobs/once.ts'
+import { Gate } from '../../contract/concurrency.ts'
+import { collectEvents } from '../../contract/events.ts'
 import {
   lockInOtherProcess,
   runtimeFixture,
   trackPromise,
   unavailable,
   type Interceptor,
-} from '../../support/intercepting-engine.js'
-import { interceptOnce, replyWith } from '../../support/interceptors.js'
-import { inMemory, MetricsCollector } from '../otel/metrics-collector.js'
-import { pastTick } from '../../support/ticks.js'
+} from '../../support/intercepting-engine.ts'
+import { interceptOnce, replyWith } from '../../support/interceptors.ts'
+import { inMemory, MetricsCollector } from '../otel/metrics-collector.ts'
+import { pastTick } from '../../support/ticks.ts'
 
 const job = (): string => 'sent'
 const RAN = { ran: true, value: 'sent' }

@@ -1,8 +1,8 @@
 /** The arguments and metrics of `singleFlight`. Its behaviour is in test/contract/single-flight.suite.ts. */
 import { expect, test, vi } from 'vitest'
-import { SingleFlights } from '../../../src/jobs/single-flight.js'
-import { runtimeFixture, trackPromise, unavailable } from '../../support/intercepting-engine.js'
-import { inMemory, MetricsCollector } from '../otel/metrics-collector.js'
+import { SingleFlights } from '../../../src/jobs/single-flight.ts'
+import { runtimeFixture, trackPromise, unavailable } from '../../support/intercepting-engine.ts'
+import { inMemory, MetricsCollector } from '../otel/metrics-collector.ts'
 
 const TARGET = { type: 'lock', name: 'x', displayName: 'x' } as const
 

@@ -1,6 +1,6 @@
 /** Wall clock steps while a lock is held: when a lease is in doubt, for how long, and how that is reported. */
 import { expect, it } from 'vitest'
-import { lockInOtherProcess, runtimeFixture, type RuntimeFixture } from '../../support/intercepting-engine.js'
+import { lockInOtherProcess, runtimeFixture, type RuntimeFixture } from '../../support/intercepting-engine.ts'
 
 /** Creates a fixture whose wall clock can be stepped without moving the other clocks. */
 function withSteppableClock(): RuntimeFixture & { readonly stepWallClock: (aheadMs: number) => void } {

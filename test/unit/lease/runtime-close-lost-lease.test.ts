@@ -2,11 +2,11 @@
 import { once } from 'node:events'
 import { mock } from 'node:test'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { connect, ManualClock } from '../../../src/index.js'
-import { runOnce } from '../../../src/jobs/once.js'
-import { lockInOtherProcess, runtimeFixture, trackPromise } from '../../support/intercepting-engine.js'
-import { lateGrants, quorumFixture, sleepOn } from '../../support/quorum-fixture.js'
-import { suspendRealTimeLimits } from '../../support/real-time-limits.js'
+import { connect, ManualClock } from '../../../src/index.ts'
+import { runOnce } from '../../../src/jobs/once.ts'
+import { lockInOtherProcess, runtimeFixture, trackPromise } from '../../support/intercepting-engine.ts'
+import { lateGrants, quorumFixture, sleepOn } from '../../support/quorum-fixture.ts'
+import { suspendRealTimeLimits } from '../../support/real-time-limits.ts'
 
 /** Keeps hanging callbacks reachable, because `close()` does not wait for one that was garbage collected. */
 const resolvers: unknown[] = []

@@ -1,15 +1,15 @@
 /** The runtime supports engines that behave differently from Redis, without special cases. */
 import { describe, expect, test } from 'vitest'
-import type { Subscription } from '../../../src/engine/engine.js'
-import type { Operation } from '../../../src/engine/operations.js'
-import { MultiLockImpl } from '../../../src/locks/multi-lock.js'
-import { collectEvents } from '../../contract/events.js'
+import type { Subscription } from '../../../src/engine/engine.ts'
+import type { Operation } from '../../../src/engine/operations.ts'
+import { MultiLockImpl } from '../../../src/locks/multi-lock.ts'
+import { collectEvents } from '../../contract/events.ts'
 import {
   lockInOtherProcess,
   runtimeFixture,
   trackPromise,
   type InterceptingEngine,
-} from '../../support/intercepting-engine.js'
+} from '../../support/intercepting-engine.ts'
 
 describe('when the engine grants a shorter TTL than requested', () => {
   test('the lease uses the granted TTL and is renewed after each third of that TTL', async () => {

@@ -6,8 +6,8 @@ import {
   runtimeFixture,
   trackPromise,
   unavailable,
-} from '../../support/intercepting-engine.js'
-import { KeepAliveClock } from '../../support/keep-alive-clock.js'
+} from '../../support/intercepting-engine.ts'
+import { KeepAliveClock } from '../../support/keep-alive-clock.ts'
 
 const OUTAGES = { silent: neverReply, refusing: () => unavailable('unknown') }
 

@@ -1,14 +1,14 @@
 /** Renewal replies that arrive after the command timeout: when they confirm a lease, and when they do not. */
 import { expect, it } from 'vitest'
-import type { RenewReply } from '../../../src/engine/operations.js'
-import type { Lease } from '../../../src/index.js'
-import { PermitSemaphoreImpl } from '../../../src/synchronizers/permit-semaphore/permit-semaphore.js'
+import type { RenewReply } from '../../../src/engine/operations.ts'
+import type { Lease } from '../../../src/index.ts'
+import { PermitSemaphoreImpl } from '../../../src/synchronizers/permit-semaphore/permit-semaphore.ts'
 import {
   lockInOtherProcess,
   runtimeFixture,
   trackPromise,
   type RuntimeFixture,
-} from '../../support/intercepting-engine.js'
+} from '../../support/intercepting-engine.ts'
 
 /** A little more than `commandTimeout`. */
 const SLOW_MS = 3_200

@@ -1,17 +1,17 @@
 /** One lease, from its grant to its release. */
 import { expect, it } from 'vitest'
-import type { Lease } from '../../../src/lease/hold/lease.js'
-import { EngineError } from '../../../src/engine/engine.js'
-import { ClosedError, NotHeldError } from '../../../src/errors.js'
-import { collectEvents } from '../../contract/events.js'
+import type { Lease } from '../../../src/lease/hold/lease.ts'
+import { EngineError } from '../../../src/engine/engine.ts'
+import { ClosedError, NotHeldError } from '../../../src/errors.ts'
+import { collectEvents } from '../../contract/events.ts'
 import {
   lockInOtherProcess,
   neverReply,
   runtimeFixture,
   trackPromise,
   unavailable,
-} from '../../support/intercepting-engine.js'
-import { deliverDuplicate, interceptOnce, requestsOf, resent } from '../../support/interceptors.js'
+} from '../../support/intercepting-engine.ts'
+import { deliverDuplicate, interceptOnce, requestsOf, resent } from '../../support/interceptors.ts'
 
 it.each([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12])(
   'acquire() either returns a lease or leaves the lock free when its signal aborts %i microtasks after the grant',

@@ -1,13 +1,13 @@
 import { describe, expect, it, vi } from 'vitest'
-import type { Operation } from '../../../src/engine/operations.js'
-import { EngineError } from '../../../src/engine/engine.js'
-import { ReplicationError, UnavailableError } from '../../../src/errors.js'
-import { MemoryEngine } from '../../../src/stores/memory/engine.js'
-import { Runtime } from '../../../src/lease/runtime.js'
-import { PlainLeaseLock } from '../../../src/locks/single-lock.js'
-import { MultiLockImpl, type MultiLock } from '../../../src/locks/multi-lock.js'
-import { resolveHoldfastOptions } from '../../../src/options/options.js'
-import { SemaphoreImpl } from '../../../src/synchronizers/semaphore/semaphore.js'
+import type { Operation } from '../../../src/engine/operations.ts'
+import { EngineError } from '../../../src/engine/engine.ts'
+import { ReplicationError, UnavailableError } from '../../../src/errors.ts'
+import { MemoryEngine } from '../../../src/stores/memory/engine.ts'
+import { Runtime } from '../../../src/lease/runtime.ts'
+import { PlainLeaseLock } from '../../../src/locks/single-lock.ts'
+import { MultiLockImpl, type MultiLock } from '../../../src/locks/multi-lock.ts'
+import { resolveHoldfastOptions } from '../../../src/options/options.ts'
+import { SemaphoreImpl } from '../../../src/synchronizers/semaphore/semaphore.ts'
 import {
   lockInOtherProcess,
   neverReply,
@@ -15,7 +15,7 @@ import {
   trackPromise,
   type Interceptor,
   type RuntimeFixture,
-} from '../../support/intercepting-engine.js'
+} from '../../support/intercepting-engine.ts'
 
 const LIMITS = { unavailableAfter: 5_000, commandTimeout: 1_000 }
 

@@ -3,15 +3,15 @@
  * duplicated. Two owners must never hold a lock at once, every call must settle, and no state may remain.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { ManualClock } from '../../../src/util/clock.js'
-import { EngineError, newDelivery, type Delivery } from '../../../src/engine/engine.js'
-import { MemoryEngine } from '../../../src/stores/memory/engine.js'
-import { MemoryStore } from '../../../src/stores/memory/store.js'
-import type { Operation, ReplyOf } from '../../../src/engine/operations.js'
-import type { Lease } from '../../../src/lease/hold/lease.js'
-import { Runtime } from '../../../src/lease/runtime.js'
-import { PlainLeaseLock } from '../../../src/locks/single-lock.js'
-import { resolveHoldfastOptions, type AcquireOptions } from '../../../src/options/options.js'
+import { ManualClock } from '../../../src/util/clock.ts'
+import { EngineError, newDelivery, type Delivery } from '../../../src/engine/engine.ts'
+import { MemoryEngine } from '../../../src/stores/memory/engine.ts'
+import { MemoryStore } from '../../../src/stores/memory/store.ts'
+import type { Operation, ReplyOf } from '../../../src/engine/operations.ts'
+import type { Lease } from '../../../src/lease/hold/lease.ts'
+import { Runtime } from '../../../src/lease/runtime.ts'
+import { PlainLeaseLock } from '../../../src/locks/single-lock.ts'
+import { resolveHoldfastOptions, type AcquireOptions } from '../../../src/options/options.ts'
 
 const SEEDS = 40
 const NAMES = ['lock', 'mutex'] as const

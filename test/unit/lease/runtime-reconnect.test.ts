@@ -1,6 +1,6 @@
 /** What the watchdog does after a reconnect. */
 import { expect, it } from 'vitest'
-import { lockInOtherProcess, runtimeFixture, type RuntimeFixture } from '../../support/intercepting-engine.js'
+import { lockInOtherProcess, runtimeFixture, type RuntimeFixture } from '../../support/intercepting-engine.ts'
 
 function reconnect({ engine }: RuntimeFixture): void {
   for (const listener of engine.reconnectListeners) listener()

@@ -1,15 +1,15 @@
 /** The error messages for a server that accepts commands but never replies. */
 import { expect, it } from 'vitest'
-import { UnavailableError } from '../../../src/errors.js'
-import { MultiLockImpl } from '../../../src/locks/multi-lock.js'
-import { PlainLeaseLock } from '../../../src/locks/single-lock.js'
+import { UnavailableError } from '../../../src/errors.ts'
+import { MultiLockImpl } from '../../../src/locks/multi-lock.ts'
+import { PlainLeaseLock } from '../../../src/locks/single-lock.ts'
 import {
   neverReply,
   noConnection,
   runtimeFixture,
   trackPromise,
   type RuntimeFixture,
-} from '../../support/intercepting-engine.js'
+} from '../../support/intercepting-engine.ts'
 
 /** Makes the engine send commands without ever receiving a reply. */
 function stopReplying({ engine, clock }: RuntimeFixture): void {

@@ -1,15 +1,15 @@
 /** How the callers in one process wait for a lock. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { expect, it } from 'vitest'
-import { UnavailableError } from '../../../src/errors.js'
+import { UnavailableError } from '../../../src/errors.ts'
 import {
   lockInOtherProcess,
   neverReply,
   runtimeFixture,
   trackPromise,
   type RuntimeFixture,
-} from '../../support/intercepting-engine.js'
-import { callFields } from '../../contract/event-fields.js'
+} from '../../support/intercepting-engine.ts'
+import { callFields } from '../../contract/event-fields.ts'
 
 it("a series of short waits acquires the lock when the holder's lease expires", async () => {
   const fixture = runtimeFixture()

@@ -1,6 +1,6 @@
 /** Fencing tokens when replies are lost or the counter is unusable. */
 import { expect, it } from 'vitest'
-import { FencedLockImpl } from '../../../src/locks/fenced-lock.js'
+import { FencedLockImpl } from '../../../src/locks/fenced-lock.ts'
 import {
   noConnection,
   neverReply,
@@ -8,7 +8,7 @@ import {
   trackPromise,
   type Interceptor,
   type RuntimeFixture,
-} from '../../support/intercepting-engine.js'
+} from '../../support/intercepting-engine.ts'
 
 function fencedLock({ runtime }: RuntimeFixture): FencedLockImpl {
   return new FencedLockImpl(runtime, { type: 'fenced', name: 'x', displayName: 'x' })

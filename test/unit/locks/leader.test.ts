@@ -1,12 +1,12 @@
 /** Leader election when terms are lost or the server is unavailable. */
 import { expect, it } from 'vitest'
-import { EngineError } from '../../../src/engine/engine.js'
-import { MemoryEngine } from '../../../src/stores/memory/engine.js'
-import { Runtime } from '../../../src/lease/runtime.js'
-import { LeaderElection } from '../../../src/locks/leader.js'
-import { resolveHoldfastOptions, type HoldfastOptions } from '../../../src/options/options.js'
-import { runtimeFixture, unavailable, trackPromise } from '../../support/intercepting-engine.js'
-import { interceptOnce } from '../../support/interceptors.js'
+import { EngineError } from '../../../src/engine/engine.ts'
+import { MemoryEngine } from '../../../src/stores/memory/engine.ts'
+import { Runtime } from '../../../src/lease/runtime.ts'
+import { LeaderElection } from '../../../src/locks/leader.ts'
+import { resolveHoldfastOptions, type HoldfastOptions } from '../../../src/options/options.ts'
+import { runtimeFixture, unavailable, trackPromise } from '../../support/intercepting-engine.ts'
+import { interceptOnce } from '../../support/interceptors.ts'
 
 const TARGET = { type: 'leader', name: 'x', displayName: 'x' } as const
 

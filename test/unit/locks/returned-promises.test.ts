@@ -1,7 +1,7 @@
 /** Callbacks that return `items.map(async …)` without `Promise.all`. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { connect, ManualClock, type Holdfast } from '../../../src/index.js'
-import { eventLoopTurns, Gate, TrackedPromise } from '../../contract/concurrency.js'
+import { connect, ManualClock, type Holdfast } from '../../../src/index.ts'
+import { eventLoopTurns, Gate, TrackedPromise } from '../../contract/concurrency.ts'
 
 async function open(clock = new ManualClock(Date.now())): Promise<Holdfast> {
   const holdfast = await connect('memory:', { clock })

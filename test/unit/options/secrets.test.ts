@@ -1,7 +1,7 @@
 import { inspect } from 'node:util'
 import { expect, test } from 'vitest'
-import { connect, exponentialBackoff, RedisGuard, SqlGuard, type Holdfast } from '../../../src/index.js'
-import { observeLocks } from '../../../src/otel/observe-locks.js'
+import { connect, exponentialBackoff, RedisGuard, SqlGuard, type Holdfast } from '../../../src/index.ts'
+import { observeLocks } from '../../../src/otel/observe-locks.ts'
 
 type Call = (value: never, holdfast: Holdfast) => unknown
 

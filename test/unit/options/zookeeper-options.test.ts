@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { resolveZooKeeper } from '../../../src/options/zookeeper-options.js'
+import { resolveZooKeeper } from '../../../src/options/zookeeper-options.ts'
 
 test('`zookeeper.tls` accepts PEM as text or as bytes', () => {
   const tls = { ca: 'authority', cert: Buffer.from('certificate'), key: new TextEncoder().encode('key') }

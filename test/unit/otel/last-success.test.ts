@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { inMemory, MetricsCollector } from './metrics-collector.js'
-import { pastTick } from '../../support/ticks.js'
+import { inMemory, MetricsCollector } from './metrics-collector.ts'
+import { pastTick } from '../../support/ticks.ts'
 
 const GAUGE = 'holdfast.job.last_success'
 

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import { runInNewContext } from 'node:vm'
 import { expect, it } from 'vitest'
-import { isPackageMissing, undefinedIfStub } from '../../../src/util/client-library.js'
+import { isPackageMissing, undefinedIfStub } from '../../../src/util/client-library.ts'
 
 it('a missing client package is recognised even if the error comes from another realm, as under Jest', () => {
   expect(isPackageMissing(runInNewContext("Object.assign(new Error(), { code: 'MODULE_NOT_FOUND' })"))).toBe(

@@ -2,7 +2,7 @@ import { Socket } from 'node:net'
 import { inspect } from 'node:util'
 import { runInNewContext } from 'node:vm'
 import { describe, expect, test } from 'vitest'
-import { LeaseLostError, QuorumError, UnavailableError, WaitTimeoutError } from '../../../src/index.js'
+import { LeaseLostError, QuorumError, UnavailableError, WaitTimeoutError } from '../../../src/index.ts'
 
 const logged = (value: unknown) => JSON.parse(JSON.stringify(value)) as Record<string, unknown>
 const causedBy = (cause: unknown) => new UnavailableError('No answer', 'job', { outcome: 'unknown', cause })

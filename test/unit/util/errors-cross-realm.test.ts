@@ -1,8 +1,8 @@
 /** Under Jest, the errors of Node's sockets come from another realm. */
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
-import { toReadableError } from '../../../src/stores/sql/connections/errors.js'
-import { createLoadError } from '../../../src/util/client-library.js'
+import { toReadableError } from '../../../src/stores/sql/connections/errors.ts'
+import { createLoadError } from '../../../src/util/client-library.ts'
 
 const crossRealmError = runInNewContext("new Error('connect ECONNREFUSED')") as Error
 

@@ -1,6 +1,6 @@
 /** Gives odd names to each kind of object, and prints the warnings. Their limit applies to the whole process. */
-import { checkResource } from '../../../src/guards/fence.js'
-import { connect } from '../../../src/index.js'
+import { checkResource } from '../../../src/guards/fence.ts'
+import { connect } from '../../../src/index.ts'
 
 process.on('warning', ({ message, code }: NodeJS.ErrnoException) => console.log(`${code} ${message}`))
 await using holdfast = await connect('memory:')

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { TS_LOADER } from '../../support/ts-loader.js'
+import { TS_LOADER } from '../../support/ts-loader.ts'
 
 const PROGRAM = fileURLToPath(new URL('invisible-characters.program.ts', import.meta.url))
 

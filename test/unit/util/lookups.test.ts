@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { createHoldfast } from '../../../src/index.js'
-import { lookUp } from '../../../src/util/lookups.js'
-import { simulateEachTest } from '../../sim/each-test.js'
-import { NameServer } from '../../support/name-server.js'
+import { createHoldfast } from '../../../src/index.ts'
+import { lookUp } from '../../../src/util/lookups.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
+import { NameServer } from '../../support/name-server.ts'
 
 simulateEachTest()
 

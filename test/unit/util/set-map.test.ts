@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { SetMap } from '../../../src/util/set-map.js'
+import { SetMap } from '../../../src/util/set-map.ts'
 
 test("SetMap removes a key when the key's last value is removed", () => {
   const map = new SetMap<string, number>()

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { RENEWAL_STEP, withTimeout, withTimer } from '../../../src/util/timeouts.js'
-import { currentSimulation } from '../../sim/core/simulation.js'
-import { simulateEachTest } from '../../sim/each-test.js'
+import { RENEWAL_STEP, withTimeout, withTimer } from '../../../src/util/timeouts.ts'
+import { currentSimulation } from '../../sim/core/simulation.ts'
+import { simulateEachTest } from '../../sim/each-test.ts'
 
 simulateEachTest()
 

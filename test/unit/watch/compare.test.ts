@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import type { KeySnapshot } from '../../../src/engine/operations.js'
+import type { KeySnapshot } from '../../../src/engine/operations.ts'
 import {
   ABSENT,
   findDifferences,
@@ -7,7 +7,7 @@ import {
   toObservation,
   NO_NOTIFICATIONS,
   type NotificationSummary,
-} from '../../../src/watch/compare.js'
+} from '../../../src/watch/compare.ts'
 
 const snapshot = (fingerprint: string, ttlMs = -1, exact = true): KeySnapshot => ({
   type: 'string',

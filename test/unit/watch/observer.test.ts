@@ -1,10 +1,10 @@
 import { afterAll, afterEach, describe, expect, test, vi } from 'vitest'
-import type { Operation } from '../../../src/engine/operations.js'
-import { FREE } from '../../../src/engine/model/state.js'
-import type { Change, WatchKeys, WatchOptions } from '../../../src/index.js'
-import { WatchImpl } from '../../../src/watch/watch.js'
-import { resolveWatchKeys, resolveWatchOptions } from '../../../src/watch/watch-options.js'
-import { Gate } from '../../contract/concurrency.js'
+import type { Operation } from '../../../src/engine/operations.ts'
+import { FREE } from '../../../src/engine/model/state.ts'
+import type { Change, WatchKeys, WatchOptions } from '../../../src/index.ts'
+import { WatchImpl } from '../../../src/watch/watch.ts'
+import { resolveWatchKeys, resolveWatchOptions } from '../../../src/watch/watch-options.ts'
+import { Gate } from '../../contract/concurrency.ts'
 import {
   noConnection,
   runtimeFixture,
@@ -12,8 +12,8 @@ import {
   unavailable,
   type Interceptor,
   type RuntimeFixture,
-} from '../../support/intercepting-engine.js'
-import { replyWith } from '../../support/interceptors.js'
+} from '../../support/intercepting-engine.ts'
+import { replyWith } from '../../support/interceptors.ts'
 
 /** Starts a watch on an engine whose replies the test controls. */
 async function startWatch(keys: WatchKeys, options: WatchOptions = {}) {

@@ -1,6 +1,6 @@
-import type { Clock, Timer } from '../../../util/clock.js'
-import type { MemberLease } from '../member.js'
-import { mapLimited } from '../concurrency-limiter.js'
+import type { Clock, Timer } from '../../../util/clock.ts'
+import type { MemberLease } from '../member.ts'
+import { mapLimited } from '../concurrency-limiter.ts'
 
 /**
  * Keeps the acquired members of a multi-lock from expiring while the call waits for the remaining members.

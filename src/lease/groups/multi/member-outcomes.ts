@@ -1,10 +1,10 @@
-import { ReplicationError, UnavailableError } from '../../../errors.js'
-import { beginWait } from '../../commands/call-events.js'
-import type { ServerFailure } from '../../commands/failures.js'
-import { Busy, type LockCall } from '../../waiting/lock-call.js'
-import type { LockRuntime } from '../../waiting/lock-runtime.js'
-import { Outage, UNRESPONSIVE_AFTER_MS } from '../../waiting/outage.js'
-import type { GroupMember } from '../member.js'
+import { ReplicationError, UnavailableError } from '../../../errors.ts'
+import { beginWait } from '../../commands/call-events.ts'
+import type { ServerFailure } from '../../commands/failures.ts'
+import { Busy, type LockCall } from '../../waiting/lock-call.ts'
+import type { LockRuntime } from '../../waiting/lock-runtime.ts'
+import { Outage, UNRESPONSIVE_AFTER_MS } from '../../waiting/outage.ts'
+import type { GroupMember } from '../member.ts'
 
 /** The refusal of one member of a multi-lock. */
 export class BusyMember extends Busy {

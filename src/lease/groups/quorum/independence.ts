@@ -1,7 +1,7 @@
-import { diagnose, warn } from '../../../diagnostics.js'
-import { identifyServer } from '../same-server.js'
-import type { QuorumLockConfig, QuorumMember } from './quorum.js'
-import type { LockRuntime } from '../../waiting/lock-runtime.js'
+import { diagnose, warn } from '../../../diagnostics.ts'
+import { identifyServer } from '../same-server.ts'
+import type { QuorumLockConfig, QuorumMember } from './quorum.ts'
+import type { LockRuntime } from '../../waiting/lock-runtime.ts'
 
 /**
  * The pairs of `Holdfast` instances that were already checked for using the same server. The map also

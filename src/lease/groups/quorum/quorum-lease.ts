@@ -1,17 +1,17 @@
-import type { ReleaseOutcome } from '../../../diagnostics.js'
-import type { MemberResult } from '../../../errors.js'
-import { GroupLease } from '../group-lease.js'
-import type { HeldLease, QuorumHold } from '../../hold/lease.js'
-import { correctSameServerOutcomes, type MemberRelease, type ReleasedOwner } from '../same-server.js'
+import type { ReleaseOutcome } from '../../../diagnostics.ts'
+import type { MemberResult } from '../../../errors.ts'
+import { GroupLease } from '../group-lease.ts'
+import type { HeldLease, QuorumHold } from '../../hold/lease.ts'
+import { correctSameServerOutcomes, type MemberRelease, type ReleasedOwner } from '../same-server.ts'
 import {
   createQuorumError,
   type QuorumLockConfig,
   type QuorumMember,
   type UnansweredAttempt,
-} from './quorum.js'
-import { VoteRecovery, type RecoverableQuorumLease } from './vote-recovery.js'
-import type { LockRuntime } from '../../waiting/lock-runtime.js'
-import { sameLock } from '../../targets/target.js'
+} from './quorum.ts'
+import { VoteRecovery, type RecoverableQuorumLease } from './vote-recovery.ts'
+import type { LockRuntime } from '../../waiting/lock-runtime.ts'
+import { sameLock } from '../../targets/target.ts'
 
 /** The lock, owner and time limits of a {@link HeldQuorumLease}. */
 export interface QuorumLeaseConfig {

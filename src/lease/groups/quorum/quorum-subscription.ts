@@ -1,7 +1,7 @@
-import type { Engine, WakeNotification, Subscription, Topic } from '../../../engine/engine.js'
-import { registerSibling, type Contender } from '../../commands/sibling-instances.js'
-import type { QuorumLockConfig } from './quorum.js'
-import { typeOf } from '../../targets/target.js'
+import type { Engine, WakeNotification, Subscription, Topic } from '../../../engine/engine.ts'
+import { registerSibling, type Contender } from '../../commands/sibling-instances.ts'
+import type { QuorumLockConfig } from './quorum.ts'
+import { typeOf } from '../../targets/target.ts'
 
 /**
  * Creates the pub/sub interface of a quorum lock. It subscribes on every member server, and wakes the

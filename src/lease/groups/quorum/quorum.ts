@@ -1,9 +1,9 @@
-import { QuorumError, type MemberResult } from '../../../errors.js'
-import { isError } from '../../../util/errors.js'
-import type { Nesting } from '../../../options/options.js'
-import type { HeldLease } from '../../hold/lease.js'
-import type { LockRuntime } from '../../waiting/lock-runtime.js'
-import type { Target } from '../../targets/target.js'
+import { QuorumError, type MemberResult } from '../../../errors.ts'
+import { isError } from '../../../util/errors.ts'
+import type { Nesting } from '../../../options/options.ts'
+import type { HeldLease } from '../../hold/lease.ts'
+import type { LockRuntime } from '../../waiting/lock-runtime.ts'
+import type { Target } from '../../targets/target.ts'
 
 /** Describes a quorum lock (red lock): the same re-entrant lock on each of several servers. */
 export interface QuorumLockConfig {

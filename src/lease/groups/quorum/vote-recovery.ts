@@ -1,10 +1,10 @@
-import type { Timer } from '../../../util/clock.js'
-import { attempt, leaseMsOf } from '../../acquire/attempt.js'
-import { LockCall } from '../../waiting/lock-call.js'
-import { HeldLease } from '../../hold/lease.js'
-import { initialTtlMs, type QuorumLockConfig, type QuorumMember, type UnansweredAttempt } from './quorum.js'
-import type { LockRuntime } from '../../waiting/lock-runtime.js'
-import { RetryDelays } from '../../commands/retry.js'
+import type { Timer } from '../../../util/clock.ts'
+import { attempt, leaseMsOf } from '../../acquire/attempt.ts'
+import { LockCall } from '../../waiting/lock-call.ts'
+import { HeldLease } from '../../hold/lease.ts'
+import { initialTtlMs, type QuorumLockConfig, type QuorumMember, type UnansweredAttempt } from './quorum.ts'
+import type { LockRuntime } from '../../waiting/lock-runtime.ts'
+import { RetryDelays } from '../../commands/retry.ts'
 
 /**
  * How often a nested quorum lease checks whether its outer lease has reacquired the lock on a server where it

@@ -1,6 +1,6 @@
-import type { Clock } from '../../../util/clock.js'
-import type { Call } from '../../commands/call.js'
-import type { Rest } from '../poll-timer.js'
+import type { Clock } from '../../../util/clock.ts'
+import type { Call } from '../../commands/call.ts'
+import type { Rest } from '../poll-timer.ts'
 
 /** A fleet of up to four instances never rests. */
 const MIN_RIVALS = 4

@@ -1,7 +1,7 @@
-import type { Topic } from '../../../engine/engine.js'
-import { beginWait } from '../../commands/call-events.js'
-import type { LockRuntime } from '../lock-runtime.js'
-import { PermitQueue, type PermitAvailability, type PermitWaiter } from './permit-queue.js'
+import type { Topic } from '../../../engine/engine.ts'
+import { beginWait } from '../../commands/call-events.ts'
+import type { LockRuntime } from '../lock-runtime.ts'
+import { PermitQueue, type PermitAvailability, type PermitWaiter } from './permit-queue.ts'
 
 /** The result of one attempt to acquire permits. */
 export interface PermitAttemptResult<G extends object> extends PermitAvailability {

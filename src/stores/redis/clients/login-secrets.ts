@@ -1,5 +1,5 @@
 /** Keeps the password of a refused `HELLO` or `AUTH` out of Holdfast's errors. */
-import { isError } from '../../../util/errors.js'
+import { isError } from '../../../util/errors.ts'
 
 const ECHOED_LOGIN = /(\b(?:HELLO|AUTH)['`], with args beginning with:).*/i
 /** Bounds the search through wrapped errors, which may form a cycle. */

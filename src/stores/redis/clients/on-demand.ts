@@ -1,5 +1,5 @@
 // The build replaces this file with one that requires a chunk: see tools/build/store-chunks.mjs.
-import * as otherClients from './other-clients.js'
+import * as otherClients from './other-clients.ts'
 
 /**
  * Returns the adapters of node-redis and valkey-glide.

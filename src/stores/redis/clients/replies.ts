@@ -1,4 +1,4 @@
-import type { RawReply } from './adapter.js'
+import type { RawReply } from './adapter.ts'
 
 /**
  * Converts a reply from any client into a {@link RawReply}. Integers must arrive as numbers or bigints; for a

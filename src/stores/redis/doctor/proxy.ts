@@ -2,11 +2,11 @@
  * Detects a sharding proxy by checking whether different keys reach different servers. INFO alone cannot show
  * this, because a proxy may forward INFO to one of its backends.
  */
-import { newDelivery } from '../../../engine/delivery.js'
-import type { FactsRequest } from '../../../engine/facts.js'
-import { passThroughRun, type ClientAdapter } from '../clients/adapter.js'
-import { withReplyTimeout } from '../errors.js'
-import { serverIdentify } from '../scripts.js'
+import { newDelivery } from '../../../engine/delivery.ts'
+import type { FactsRequest } from '../../../engine/facts.ts'
+import { passThroughRun, type ClientAdapter } from '../clients/adapter.ts'
+import { withReplyTimeout } from '../errors.ts'
+import { serverIdentify } from '../scripts.ts'
 
 /**
  * The number of names that are sampled to detect a proxy. With two equal shards, the chance that all sampled

@@ -1,8 +1,8 @@
 /** Helpers for querying one server, which return errors as values so that the doctor can report them. */
-import type { Clock } from '../../../util/clock.js'
-import { messageOf } from '../../../util/errors.js'
-import type { ProbeResult, ClockReading } from '../../../engine/facts.js'
-import type { RawReply } from '../clients/adapter.js'
+import type { Clock } from '../../../util/clock.ts'
+import { messageOf } from '../../../util/errors.ts'
+import type { ProbeResult, ClockReading } from '../../../engine/facts.ts'
+import type { RawReply } from '../clients/adapter.ts'
 
 /** Sends a command to one server and resolves to its reply or its error message. Never rejects. */
 export type ServerQuery = (...command: readonly string[]) => Promise<ProbeResult<RawReply>>

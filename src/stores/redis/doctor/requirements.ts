@@ -2,8 +2,8 @@
  * The commands, keys and channels that an ACL must allow for each kind of lock or synchronizer. A test
  * compares these lists with the Lua scripts.
  */
-import type { ObjectKind, Usage } from '../../../engine/facts.js'
-import { tickNameOf } from '../../../engine/operations/tick.js'
+import type { ObjectKind, Usage } from '../../../engine/facts.ts'
+import { tickNameOf } from '../../../engine/operations/tick.ts'
 import {
   fairDeadlinesKey,
   fairQueueKey,
@@ -20,7 +20,7 @@ import {
   semaphoreChannel,
   suffixedName,
   watchCheckpointsKey,
-} from '../names.js'
+} from '../names.ts'
 
 /**
  * A key or channel whose name is derived from a lock's name. It consists of the ACL pattern that covers such

@@ -1,9 +1,9 @@
-import { abandon, EngineError, newDelivery, type Engine } from '../../../engine/engine.js'
-import type { PrimaryFacts, TrialFailure, Usage } from '../../../engine/facts.js'
-import { messageOf } from '../../../util/errors.js'
-import { withTimeout } from '../../../util/timeouts.js'
-import type { ReplicaTracker } from '../replication/replica-tracker.js'
-import { ACL_REQUIREMENTS, requiredCommands } from './requirements.js'
+import { abandon, EngineError, newDelivery, type Engine } from '../../../engine/engine.ts'
+import type { PrimaryFacts, TrialFailure, Usage } from '../../../engine/facts.ts'
+import { messageOf } from '../../../util/errors.ts'
+import { withTimeout } from '../../../util/timeouts.ts'
+import type { ReplicaTracker } from '../replication/replica-tracker.ts'
+import { ACL_REQUIREMENTS, requiredCommands } from './requirements.ts'
 
 /** The parts of the engine that take the trial lock. */
 export interface TrialDependencies {

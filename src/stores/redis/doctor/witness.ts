@@ -1,8 +1,8 @@
-import type { InfoFields, ProbeResult } from '../../../engine/facts.js'
-import { countReplicas } from '../../../engine/replicas.js'
-import { messageOf } from '../../../util/errors.js'
-import type { ClientAdapter } from '../clients/adapter.js'
-import { witnessOf } from '../replication/witnesses/successors.js'
+import type { InfoFields, ProbeResult } from '../../../engine/facts.ts'
+import { countReplicas } from '../../../engine/replicas.ts'
+import { messageOf } from '../../../util/errors.ts'
+import type { ClientAdapter } from '../clients/adapter.ts'
+import { witnessOf } from '../replication/witnesses/successors.ts'
 
 const SENTINEL_REASONS = {
   absent: 'the Sentinels refuse SENTINEL MASTER, REPLICAS or SENTINELS, or INFO has no run_id',

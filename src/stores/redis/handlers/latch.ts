@@ -1,8 +1,8 @@
-import type { Delivery } from '../../../engine/engine.js'
-import type { Handlers, LatchOperation } from '../../../engine/operations.js'
-import { latchChannel, requestKey, latchRoundKey } from '../names.js'
-import * as scripts from '../scripts.js'
-import type { ScriptRunner } from './script-runner.js'
+import type { Delivery } from '../../../engine/engine.ts'
+import type { Handlers, LatchOperation } from '../../../engine/operations.ts'
+import { latchChannel, requestKey, latchRoundKey } from '../names.ts'
+import * as scripts from '../scripts.ts'
+import type { ScriptRunner } from './script-runner.ts'
 
 /** The handlers for count-down latch operations. */
 export const latchHandlers: Handlers<LatchOperation, [ScriptRunner, Delivery], true> = {

@@ -1,16 +1,16 @@
-import { newDelivery, type Delivery } from '../../../engine/engine.js'
+import { newDelivery, type Delivery } from '../../../engine/engine.ts'
 import type {
   Handlers,
   InspectReply,
   ListLocksOperation,
   DescribeLockReply,
-} from '../../../engine/operations.js'
-import { fairQueueKey, permitLeasesKey } from '../names.js'
-import * as scripts from '../scripts.js'
-import { lockHandlers } from './lock.js'
-import { mutexHandlers } from './mutex.js'
-import { readWriteHandlers } from './read-write.js'
-import type { ScriptRunner } from './script-runner.js'
+} from '../../../engine/operations.ts'
+import { fairQueueKey, permitLeasesKey } from '../names.ts'
+import * as scripts from '../scripts.ts'
+import { lockHandlers } from './lock.ts'
+import { mutexHandlers } from './mutex.ts'
+import { readWriteHandlers } from './read-write.ts'
+import type { ScriptRunner } from './script-runner.ts'
 
 const MAX_ENTRIES = 100
 const NO_LOCK_REPLY: DescribeLockReply = { outcome: 'none' }

@@ -1,8 +1,8 @@
-import { EngineError, type Delivery } from '../../../engine/engine.js'
-import type { WrongTypeReply, HoldId, RenewReply, RenewResult } from '../../../engine/operations.js'
-import type { RawReply } from '../clients/adapter.js'
-import type { ScriptDefinition } from '../script.js'
-import type { Topology } from '../topology.js'
+import { EngineError, type Delivery } from '../../../engine/engine.ts'
+import type { WrongTypeReply, HoldId, RenewReply, RenewResult } from '../../../engine/operations.ts'
+import type { RawReply } from '../clients/adapter.ts'
+import type { ScriptDefinition } from '../script.ts'
+import type { Topology } from '../topology.ts'
 
 /** The interface through which handlers send scripts and commands to the server. */
 export interface ScriptRunner {

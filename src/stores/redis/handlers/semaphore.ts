@@ -1,14 +1,14 @@
-import type { Delivery } from '../../../engine/engine.js'
+import type { Delivery } from '../../../engine/engine.ts'
 import type {
   CountReply,
   WrongTypeReply,
   Handlers,
   SemaphoreAcquireReply,
   SemaphoreOperation,
-} from '../../../engine/operations.js'
-import { permitsOptionKey, requestKey, reservationKey, semaphoreChannel } from '../names.js'
-import * as scripts from '../scripts.js'
-import { IGNORE_RESERVATIONS, type ScriptRunner } from './script-runner.js'
+} from '../../../engine/operations.ts'
+import { permitsOptionKey, requestKey, reservationKey, semaphoreChannel } from '../names.ts'
+import * as scripts from '../scripts.ts'
+import { IGNORE_RESERVATIONS, type ScriptRunner } from './script-runner.ts'
 
 /** The handlers for counting semaphore operations. */
 export const semaphoreHandlers: Handlers<SemaphoreOperation, [ScriptRunner, Delivery], true> = {

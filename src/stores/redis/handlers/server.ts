@@ -1,8 +1,8 @@
-import { EngineError, type Delivery } from '../../../engine/engine.js'
-import type { Handlers, PresenceOperation, ServerOperation } from '../../../engine/operations.js'
-import { presenceKey } from '../names.js'
-import * as scripts from '../scripts.js'
-import type { ScriptRunner } from './script-runner.js'
+import { EngineError, type Delivery } from '../../../engine/engine.ts'
+import type { Handlers, PresenceOperation, ServerOperation } from '../../../engine/operations.ts'
+import { presenceKey } from '../names.ts'
+import * as scripts from '../scripts.ts'
+import type { ScriptRunner } from './script-runner.ts'
 
 /** The handler that identifies the server that has a given key. */
 export const serverHandlers: Handlers<ServerOperation, [ScriptRunner, Delivery], true> = {

@@ -3,14 +3,14 @@
  * a node rejects any script that names both a key that it has and one that it lacks, such as a tombstone that
  * was never written (`getNodeByQuery` in Redis's cluster.c). A script with a single key is always accepted.
  */
-import { newDelivery, recordNoEffect, type Delivery } from '../../../engine/delivery.js'
-import { EngineError } from '../../../engine/engine.js'
-import type { AcquireReply, InspectReply } from '../../../engine/operations.js'
-import { replyCode } from '../clients/errors.js'
-import { isTimeout } from '../clients/glide/errors.js'
-import { lockTombstoneKey } from '../names.js'
-import * as scripts from '../scripts.js'
-import type { ScriptRunner } from './script-runner.js'
+import { newDelivery, recordNoEffect, type Delivery } from '../../../engine/delivery.ts'
+import { EngineError } from '../../../engine/engine.ts'
+import type { AcquireReply, InspectReply } from '../../../engine/operations.ts'
+import { replyCode } from '../clients/errors.ts'
+import { isTimeout } from '../clients/glide/errors.ts'
+import { lockTombstoneKey } from '../names.ts'
+import * as scripts from '../scripts.ts'
+import type { ScriptRunner } from './script-runner.ts'
 
 /** The arguments that tell a release script which tombstone to write. */
 export interface TombstoneArgs {

@@ -1,7 +1,7 @@
-import { EngineError, type Delivery } from '../../../engine/engine.js'
-import type { Handlers, TickOperation } from '../../../engine/operations.js'
-import * as scripts from '../scripts.js'
-import type { ScriptRunner } from './script-runner.js'
+import { EngineError, type Delivery } from '../../../engine/engine.ts'
+import type { Handlers, TickOperation } from '../../../engine/operations.ts'
+import * as scripts from '../scripts.ts'
+import type { ScriptRunner } from './script-runner.ts'
 
 /** Matches an ACL denial, both of a script's key and of a command inside a script. */
 const ACL_DENIAL = /NOPERM|no permissions|can't run this command/i

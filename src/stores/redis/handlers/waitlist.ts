@@ -1,10 +1,10 @@
-import type { Delivery } from '../../../engine/engine.js'
-import type { Handlers, WaitlistedAcquire, WaitlistUpdate } from '../../../engine/operations.js'
-import type { RawReply, Script } from '../clients/adapter.js'
-import { channelOf, waitlistKey } from '../names.js'
-import { LuaScript, type ScriptDefinition } from '../script.js'
-import * as scripts from '../scripts.js'
-import type { ScriptRunner } from './script-runner.js'
+import type { Delivery } from '../../../engine/engine.ts'
+import type { Handlers, WaitlistedAcquire, WaitlistUpdate } from '../../../engine/operations.ts'
+import type { RawReply, Script } from '../clients/adapter.ts'
+import { channelOf, waitlistKey } from '../names.ts'
+import { LuaScript, type ScriptDefinition } from '../script.ts'
+import * as scripts from '../scripts.ts'
+import type { ScriptRunner } from './script-runner.ts'
 
 /** The handler that updates a waitlist on its own. */
 export const waitlistHandlers: Handlers<WaitlistUpdate, [ScriptRunner, Delivery], true> = {

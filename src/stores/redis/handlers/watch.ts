@@ -1,14 +1,14 @@
-import { EngineError, type Delivery } from '../../../engine/engine.js'
+import { EngineError, type Delivery } from '../../../engine/engine.ts'
 import type {
   Handlers,
   KeySnapshot,
   WatchWrongTypeReply,
   WatchNotificationsReply,
   WatchOperation,
-} from '../../../engine/operations.js'
-import { watchCheckpointsKey } from '../names.js'
-import * as scripts from '../scripts.js'
-import type { ScriptRunner } from './script-runner.js'
+} from '../../../engine/operations.ts'
+import { watchCheckpointsKey } from '../names.ts'
+import * as scripts from '../scripts.ts'
+import type { ScriptRunner } from './script-runner.ts'
 
 /** The snapshot script stops after reading this many bytes, which takes the server a few milliseconds. */
 const MAX_BYTES_PER_SNAPSHOT = 262_144

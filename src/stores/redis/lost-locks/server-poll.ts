@@ -1,6 +1,6 @@
-import type { Clock, Timer } from '../../../util/clock.js'
-import type { ClientAdapter } from '../clients/adapter.js'
-import type { Reading, ServerState } from '../server-state.js'
+import type { Clock, Timer } from '../../../util/clock.ts'
+import type { ClientAdapter } from '../clients/adapter.ts'
+import type { Reading, ServerState } from '../server-state.ts'
 
 const INTERVAL_MS = 500
 /** How long after a request its lease may still come into being. */

@@ -3,9 +3,9 @@
  * unconfirmed copy of itself, must therefore write again. Replicas receive writes in order, so any write will do.
  * The scripts of grants write again by themselves, and the others are wrapped.
  */
-import { REQUEST_TTL_MS } from '../../../engine/operations/semaphore.js'
-import type { Script, ScriptCall } from '../clients/adapter.js'
-import { LuaScript } from '../script.js'
+import { REQUEST_TTL_MS } from '../../../engine/operations/semaphore.ts'
+import type { Script, ScriptCall } from '../clients/adapter.ts'
+import { LuaScript } from '../script.ts'
 
 /** The keys of permits have no TTL, and get one only within the script. The first PERSIST shows that the ACL allows the second. */
 const REWRITE_TTL = `local succeeded, keyWithoutTtl

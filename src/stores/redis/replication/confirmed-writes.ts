@@ -1,13 +1,13 @@
-import { EngineError, abandonedError, asUnknown } from '../../../engine/engine.js'
-import { isGranted } from '../../../engine/grants.js'
-import type { RenewReply, WrongTypeReply } from '../../../engine/operations.js'
-import { messageOf } from '../../../util/errors.js'
-import type { AckRequirement, ReplicatedReply, ScriptCall } from '../clients/adapter.js'
-import { translateError } from '../errors.js'
-import type { ScriptRunner } from '../handlers/script-runner.js'
-import { ScriptSender, type ScriptRequest, type ScriptRouter } from '../script-sender.js'
-import { renewingRecord, rewritingTtl } from './always-writing.js'
-import { isReplicaError, type ReplicaTracker } from './replica-tracker.js'
+import { EngineError, abandonedError, asUnknown } from '../../../engine/engine.ts'
+import { isGranted } from '../../../engine/grants.ts'
+import type { RenewReply, WrongTypeReply } from '../../../engine/operations.ts'
+import { messageOf } from '../../../util/errors.ts'
+import type { AckRequirement, ReplicatedReply, ScriptCall } from '../clients/adapter.ts'
+import { translateError } from '../errors.ts'
+import type { ScriptRunner } from '../handlers/script-runner.ts'
+import { ScriptSender, type ScriptRequest, type ScriptRouter } from '../script-sender.ts'
+import { renewingRecord, rewritingTtl } from './always-writing.ts'
+import { isReplicaError, type ReplicaTracker } from './replica-tracker.ts'
 
 /** A reply that fewer replicas have confirmed than were required. */
 interface Shortfall extends ReplicatedReply {

@@ -1,7 +1,7 @@
-import { EngineError } from '../../../engine/engine.js'
-import type { AcquireOperation } from '../../../engine/grants.js'
-import type { Operation } from '../../../engine/operations.js'
-import type { Clock } from '../../../util/clock.js'
+import { EngineError } from '../../../engine/engine.ts'
+import type { AcquireOperation } from '../../../engine/grants.ts'
+import type { Operation } from '../../../engine/operations.ts'
+import type { Clock } from '../../../util/clock.ts'
 
 /** Well above the 10 s for which Sentinels let a replaced primary accept writes. */
 const MAX_AGE_MS = 60_000

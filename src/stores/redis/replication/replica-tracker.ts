@@ -1,20 +1,20 @@
-import type { Clock } from '../../../util/clock.js'
-import { warn } from '../../../diagnostics.js'
-import { newDelivery } from '../../../engine/engine.js'
-import type { InfoFields } from '../../../engine/facts.js'
+import type { Clock } from '../../../util/clock.ts'
+import { warn } from '../../../diagnostics.ts'
+import { newDelivery } from '../../../engine/engine.ts'
+import type { InfoFields } from '../../../engine/facts.ts'
 import {
   countReplicas,
   hidesReplicas,
   listedReplicas,
   majorityAcks,
   replicaAddresses,
-} from '../../../engine/replicas.js'
-import type { ResolvedReplication } from '../../../options/replication-options.js'
-import { RENEWAL_STEP, waitAtMost } from '../../../util/timeouts.js'
-import { AdapterError, passThroughRun, type ClientAdapter, type AckRequirement } from '../clients/adapter.js'
-import { LuaScript } from '../script.js'
-import type { ServerState } from '../server-state.js'
-import { Successors } from './witnesses/successors.js'
+} from '../../../engine/replicas.ts'
+import type { ResolvedReplication } from '../../../options/replication-options.ts'
+import { RENEWAL_STEP, waitAtMost } from '../../../util/timeouts.ts'
+import { AdapterError, passThroughRun, type ClientAdapter, type AckRequirement } from '../clients/adapter.ts'
+import { LuaScript } from '../script.ts'
+import type { ServerState } from '../server-state.ts'
+import { Successors } from './witnesses/successors.ts'
 
 interface ReplicaCount {
   /** How many replicas must acknowledge a write. */

@@ -1,9 +1,9 @@
-import { newDelivery, recordNoEffect, type Delivery } from '../../../engine/delivery.js'
-import { EngineError } from '../../../engine/engine.js'
-import { replyCode } from '../clients/errors.js'
-import type { ScriptRunner } from '../handlers/script-runner.js'
-import type { ReplicaTracker } from './replica-tracker.js'
-import { ScriptSender, type ScriptRouter } from '../script-sender.js'
+import { newDelivery, recordNoEffect, type Delivery } from '../../../engine/delivery.ts'
+import { EngineError } from '../../../engine/engine.ts'
+import { replyCode } from '../clients/errors.ts'
+import type { ScriptRunner } from '../handlers/script-runner.ts'
+import type { ReplicaTracker } from './replica-tracker.ts'
+import { ScriptSender, type ScriptRouter } from '../script-sender.ts'
 
 interface SwitchoverOptions {
   readonly clientRunner: ScriptRunner

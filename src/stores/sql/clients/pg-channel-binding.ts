@@ -1,4 +1,4 @@
-import type { PgModule } from './pg.js'
+import type { PgModule } from './pg.ts'
 
 /** The part of pg's protocol-level connection that Holdfast uses. It emits an event for each server message. */
 interface PgProtocolConnection {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { isError } from '../../../util/errors.js'
+import { isError } from '../../../util/errors.ts'
 
 /**
  * Assigns names to the prepared statements for one server. Preparing is disabled once the server loses a statement, as

@@ -1,5 +1,5 @@
-import { IDLE_TRANSACTION_TIMEOUT_MS, type StatementResult, type SqlValue } from '../connections/driver.js'
-import { serverTimeoutMs } from './base-connection.js'
+import { IDLE_TRANSACTION_TIMEOUT_MS, type StatementResult, type SqlValue } from '../connections/driver.ts'
+import { serverTimeoutMs } from './base-connection.ts'
 
 /** Keeps Pgpool-II from sending a read to a standby, whatever its list of writing functions. */
 const ON_PRIMARY = '/*NO LOAD BALANCE*/'

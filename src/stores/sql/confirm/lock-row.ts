@@ -3,10 +3,10 @@
  * database library, so they must work with any library. They therefore use no placeholders and return a
  * single text value.
  */
-import { describeValue } from '../../../util/errors.js'
-import { isInMysqlTransaction, extractSingleValue, type SqlQuery } from '../../../util/sql-query.js'
-import type { SqlDriver } from '../connections/driver.js'
-import type { RowId, RowSnapshot } from '../dialects/dialect.js'
+import { describeValue } from '../../../util/errors.ts'
+import { isInMysqlTransaction, extractSingleValue, type SqlQuery } from '../../../util/sql-query.ts'
+import type { SqlDriver } from '../connections/driver.ts'
+import type { RowId, RowSnapshot } from '../dialects/dialect.ts'
 
 /** A row as the caller's transaction sees it. */
 export interface LockedRow extends RowSnapshot {

@@ -1,8 +1,8 @@
-import type { Clock } from '../../../util/clock.js'
-import { setReplyTimer } from '../../../util/timeouts.js'
-import type { Delivery } from '../../../engine/delivery.js'
-import { abandonedError } from '../../../engine/engine.js'
-import type { SqlConnection } from './driver.js'
+import type { Clock } from '../../../util/clock.ts'
+import { setReplyTimer } from '../../../util/timeouts.ts'
+import type { Delivery } from '../../../engine/delivery.ts'
+import { abandonedError } from '../../../engine/engine.ts'
+import type { SqlConnection } from './driver.ts'
 
 /**
  * A request for a pooled connection. Those with priority are served first. The request is cancelled if the

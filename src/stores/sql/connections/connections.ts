@@ -1,10 +1,10 @@
-import { abandonedError, type Delivery, type EngineError } from '../../../engine/engine.js'
-import { setReplyTimer } from '../../../util/timeouts.js'
-import type { StatementResult, SqlConnection, SqlDriver, SqlStatement, DialectName } from './driver.js'
-import { ConnectionPool, type PoolOptions } from './connection-pool.js'
-import type { ConnectionWait } from './connection-queue.js'
-import { isUsableAfter, toEngineError, toPoolerLoginOutage } from './errors.js'
-import { selectOnPrimary } from './mysql-primary.js'
+import { abandonedError, type Delivery, type EngineError } from '../../../engine/engine.ts'
+import { setReplyTimer } from '../../../util/timeouts.ts'
+import type { StatementResult, SqlConnection, SqlDriver, SqlStatement, DialectName } from './driver.ts'
+import { ConnectionPool, type PoolOptions } from './connection-pool.ts'
+import type { ConnectionWait } from './connection-queue.ts'
+import { isUsableAfter, toEngineError, toPoolerLoginOutage } from './errors.ts'
+import { selectOnPrimary } from './mysql-primary.ts'
 
 /** A statement to send, with its options. */
 export interface StatementRequest extends SqlStatement {

@@ -1,5 +1,5 @@
-import { selectOnPrimary } from '../connections/mysql-primary.js'
-import type { Query } from './dialect.js'
+import { selectOnPrimary } from '../connections/mysql-primary.ts'
+import type { Query } from './dialect.ts'
 
 /** How the server resolves a table name that has no schema. On MySQL and MariaDB, a schema is a database. */
 export interface SchemaResolution {

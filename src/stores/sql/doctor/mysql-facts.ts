@@ -1,6 +1,6 @@
-import { codeOf } from '../connections/errors.js'
-import { selectOnPrimary } from '../connections/mysql-primary.js'
-import { firstRow, type RunQuery, type TextRows, type FactQueries } from './query.js'
+import { codeOf } from '../connections/errors.ts'
+import { selectOnPrimary } from '../connections/mysql-primary.ts'
+import { firstRow, type RunQuery, type TextRows, type FactQueries } from './query.ts'
 
 const SYSTEM_VARIABLES = [
   ...['read_only', 'super_read_only', 'innodb_read_only'],

@@ -1,6 +1,6 @@
-import { findApiAccess } from '../dialects/surroundings.js'
-import { canHideRowsSql } from '../row-security.js'
-import { firstRow, type FactQueries } from './query.js'
+import { findApiAccess } from '../dialects/surroundings.ts'
+import { canHideRowsSql } from '../row-security.ts'
+import { firstRow, type FactQueries } from './query.ts'
 
 const SETTINGS = ['fsync', 'synchronous_standby_names', 'default_transaction_read_only']
 

@@ -1,15 +1,15 @@
-import type { Clock } from '../../../util/clock.js'
-import type { ClockReading } from '../../../engine/facts.js'
-import type { Connections } from '../connections/connections.js'
+import type { Clock } from '../../../util/clock.ts'
+import type { ClockReading } from '../../../engine/facts.ts'
+import type { Connections } from '../connections/connections.ts'
 import { randomUUID } from 'node:crypto'
-import { withTimeout } from '../../../util/timeouts.js'
-import type { SqlDriver } from '../connections/driver.js'
+import { withTimeout } from '../../../util/timeouts.ts'
+import type { SqlDriver } from '../connections/driver.ts'
 import {
   NoNotificationsError,
   ListenConnection,
   PROBE_TIMEOUT_MS,
   type SendProbe,
-} from '../notifications/listen-connection.js'
+} from '../notifications/listen-connection.ts'
 
 const CLOCK_READING_COUNT = 3
 

@@ -5,10 +5,10 @@ import type {
   ReplicaCounts,
   ServerIdentity,
   TableStorage,
-} from '../../../engine/facts.js'
-import type { SqlDriver, SqlValue } from '../connections/driver.js'
-import { SqlConflict, toReadableError } from '../connections/errors.js'
-import type { Connections } from '../connections/connections.js'
+} from '../../../engine/facts.ts'
+import type { SqlDriver, SqlValue } from '../connections/driver.ts'
+import { SqlConflict, toReadableError } from '../connections/errors.ts'
+import type { Connections } from '../connections/connections.ts'
 
 /** Result rows with every column converted to a string. NULL becomes the empty string. */
 export type TextRows = readonly (readonly string[])[]

@@ -1,10 +1,10 @@
-import type { TableFacts, TablePrivilege } from '../../../engine/facts.js'
-import { EngineError } from '../../../engine/engine.js'
-import { isTableMissing, codeOf } from '../connections/errors.js'
-import type { SqlValue } from '../connections/driver.js'
-import type { Dialect } from '../dialects/dialect.js'
-import { newVersion, rowIdOf } from '../dialects/names.js'
-import { errorMessageOf, firstRow, type RunQuery } from './query.js'
+import type { TableFacts, TablePrivilege } from '../../../engine/facts.ts'
+import { EngineError } from '../../../engine/engine.ts'
+import { isTableMissing, codeOf } from '../connections/errors.ts'
+import type { SqlValue } from '../connections/driver.ts'
+import type { Dialect } from '../dialects/dialect.ts'
+import { newVersion, rowIdOf } from '../dialects/names.ts'
+import { errorMessageOf, firstRow, type RunQuery } from './query.ts'
 
 /**
  * Permission errors: PostgreSQL's code, then those of MySQL and MariaDB for a table, column, database and global

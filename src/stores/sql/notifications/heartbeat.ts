@@ -1,7 +1,7 @@
-import type { Clock } from '../../../util/clock.js'
-import { newVersion, rowIdOf } from '../dialects/names.js'
-import type { Table } from '../table.js'
-import { PeriodicCheck } from '../../../util/periodic-check.js'
+import type { Clock } from '../../../util/clock.ts'
+import { newVersion, rowIdOf } from '../dialects/names.ts'
+import type { Table } from '../table.ts'
+import { PeriodicCheck } from '../../../util/periodic-check.ts'
 
 const HEARTBEAT_PREFIX = 'holdfast_waits:'
 /**

@@ -1,7 +1,7 @@
-import type { WakeNotification, Subscription, Topic } from '../../../engine/engine.js'
-import type { WakeUp } from '../rows/snapshot-store.js'
-import { channelOf } from '../dialects/names.js'
-import { SetMap } from '../../../util/set-map.js'
+import type { WakeNotification, Subscription, Topic } from '../../../engine/engine.ts'
+import type { WakeUp } from '../rows/snapshot-store.ts'
+import { channelOf } from '../dialects/names.ts'
+import { SetMap } from '../../../util/set-map.ts'
 
 /** Delivers wake-ups to the waiters in this process. */
 export interface Listeners {

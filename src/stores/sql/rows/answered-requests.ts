@@ -1,6 +1,6 @@
-import { RequestRecords } from '../../../engine/model/request-records.js'
-import type { KeyState } from '../../../engine/model/state.js'
-import { REQUEST_TTL_MS } from '../../../engine/operations/semaphore.js'
+import { RequestRecords } from '../../../engine/model/request-records.ts'
+import type { KeyState } from '../../../engine/model/state.ts'
+import { REQUEST_TTL_MS } from '../../../engine/operations/semaphore.ts'
 
 /** An operation that carries a request id for deduplication. */
 interface IdempotentRequest {

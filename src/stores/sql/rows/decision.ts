@@ -1,13 +1,13 @@
 /** Runs a group of requests in order on the rows that were read, and determines which rows must be written. */
-import { isGrant } from '../../../engine/grants.js'
-import { withoutExpired, FREE, type KeyState } from '../../../engine/model/state.js'
-import type { RowsSnapshot, Row, RowId } from '../dialects/dialect.js'
-import { waitlistIdOf, reservationIdOf } from '../dialects/names.js'
-import type { Processes } from '../sqlite-driver.js'
-import { decode, decodeWaitlist, encode } from './codec.js'
-import { releaseOrphans } from './orphans.js'
-import { SnapshotStore, type StateChange, type WakeUp } from './snapshot-store.js'
-import type { RowRequest, RowKey } from './request.js'
+import { isGrant } from '../../../engine/grants.ts'
+import { withoutExpired, FREE, type KeyState } from '../../../engine/model/state.ts'
+import type { RowsSnapshot, Row, RowId } from '../dialects/dialect.ts'
+import { waitlistIdOf, reservationIdOf } from '../dialects/names.ts'
+import type { Processes } from '../sqlite-driver.ts'
+import { decode, decodeWaitlist, encode } from './codec.ts'
+import { releaseOrphans } from './orphans.ts'
+import { SnapshotStore, type StateChange, type WakeUp } from './snapshot-store.ts'
+import type { RowRequest, RowKey } from './request.ts'
 
 /** The result of applying one request to the row states in memory. */
 export interface RequestResult {

@@ -1,5 +1,5 @@
-import type { Clock } from '../../../util/clock.js'
-import type { RowId } from '../dialects/dialect.js'
+import type { Clock } from '../../../util/clock.ts'
+import type { RowId } from '../dialects/dialect.ts'
 
 /** Describes a pending write that needs to block on the server until a row lock is free. */
 export interface RowLockWaitRequest {

@@ -1,8 +1,8 @@
-import { orphansOf, releasesOf, withoutLaterWaiters } from '../process-bound.js'
-import type { KeyState } from '../../../engine/model/state.js'
-import type { Processes } from '../sqlite-driver.js'
-import { runOperation } from './request.js'
-import { SnapshotStore, type WakeUp } from './snapshot-store.js'
+import { orphansOf, releasesOf, withoutLaterWaiters } from '../process-bound.ts'
+import type { KeyState } from '../../../engine/model/state.ts'
+import type { Processes } from '../sqlite-driver.ts'
+import { runOperation } from './request.ts'
+import { SnapshotStore, type WakeUp } from './snapshot-store.ts'
 
 /**
  * Returns the state of a row without the entries of processes that have ended, and the wake-ups that their

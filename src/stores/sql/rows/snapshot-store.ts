@@ -1,14 +1,14 @@
-import type { StateStore } from '../../../engine/model-handlers.js'
-import type { Topic } from '../../../engine/engine.js'
+import type { StateStore } from '../../../engine/model-handlers.ts'
+import type { Topic } from '../../../engine/engine.ts'
 import {
   withoutExpired,
   FREE,
   type KeyState,
   type Transition,
   type WakeMessage,
-} from '../../../engine/model/state.js'
-import type { Notification } from '../dialects/dialect.js'
-import { channelOf } from '../dialects/names.js'
+} from '../../../engine/model/state.ts'
+import type { Notification } from '../dialects/dialect.ts'
+import { channelOf } from '../dialects/names.ts'
 
 /** The state of one lock, semaphore or latch before and after an operation. */
 export interface StateChange {

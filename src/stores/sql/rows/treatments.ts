@@ -1,7 +1,7 @@
 /** How the rows treat each operation. A new operation or outcome does not compile until it is listed here. */
-import { isCheck } from '../../../engine/grants.js'
-import type { ObjectOperation } from '../../../engine/model-handlers.js'
-import type { RenewReply, ReplyOf } from '../../../engine/operations.js'
+import { isCheck } from '../../../engine/grants.ts'
+import type { ObjectOperation } from '../../../engine/model-handlers.ts'
+import type { RenewReply, ReplyOf } from '../../../engine/operations.ts'
 
 /** The operations that become a request for rows. The engine serves the other three by itself, or splits them. */
 export type RowOperation = Exclude<

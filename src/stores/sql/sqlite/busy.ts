@@ -1,6 +1,6 @@
 import { scheduler } from 'node:timers/promises'
-import { systemClock } from '../../../util/clock.js'
-import { fileError, isBusy, translateError } from './errors.js'
+import { systemClock } from '../../../util/clock.ts'
+import { fileError, isBusy, translateError } from './errors.ts'
 
 /** Most writes end within microseconds, so the first retries wait only for the next turn of the event loop. */
 const IMMEDIATE_RETRIES = 3

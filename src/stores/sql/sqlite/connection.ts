@@ -1,8 +1,8 @@
-import type { SqlConnection, SqlValue, StatementResult, WriteScript } from '../connections/driver.js'
-import { retryWhileBusy, type BusyWaits } from './busy.js'
-import { fileError } from './errors.js'
-import type { LockFile } from './file.js'
-import type { Pacer } from './pacer.js'
+import type { SqlConnection, SqlValue, StatementResult, WriteScript } from '../connections/driver.ts'
+import { retryWhileBusy, type BusyWaits } from './busy.ts'
+import { fileError } from './errors.ts'
+import type { LockFile } from './file.ts'
+import type { Pacer } from './pacer.ts'
 
 /** The part of a lock file that a connection uses. */
 export type ConnectedFile = Pick<LockFile, 'realPath' | 'read' | 'write'>

@@ -1,13 +1,13 @@
 import { statSync } from 'node:fs'
 import { dirname } from 'node:path'
-import type { SqliteFacts, UnavailableServer } from '../../../engine/facts.js'
-import { printable } from '../../../identity.js'
-import type { ResolvedDatabase } from '../../../options/database-options.js'
-import { errorMessageOf } from '../doctor/query.js'
-import type { SqliteConnection } from './connection.js'
-import { OTHER_TABLES } from './other-data.js'
-import { describeFileSystem, isMountedAlone } from './paths.js'
-import { ownProcessId } from './processes.js'
+import type { SqliteFacts, UnavailableServer } from '../../../engine/facts.ts'
+import { printable } from '../../../identity.ts'
+import type { ResolvedDatabase } from '../../../options/database-options.ts'
+import { errorMessageOf } from '../doctor/query.ts'
+import type { SqliteConnection } from './connection.ts'
+import { OTHER_TABLES } from './other-data.ts'
+import { describeFileSystem, isMountedAlone } from './paths.ts'
+import { ownProcessId } from './processes.ts'
 
 /** Collects the facts about a lock file, and closes the connection. Never rejects. */
 export async function collectFileFacts(

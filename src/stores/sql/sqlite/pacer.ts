@@ -1,5 +1,5 @@
-import { systemClock } from '../../../util/clock.js'
-import { afterEventLoopTurns } from '../../../util/defer.js'
+import { systemClock } from '../../../util/clock.ts'
+import { afterEventLoopTurns } from '../../../util/defer.ts'
 
 const MIN_BUDGET_MS = 1
 /**

@@ -14,9 +14,9 @@ import {
   statSync,
 } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import type { SqliteFacts } from '../../../engine/facts.js'
-import { fieldOf } from '../../../util/sql-query.js'
-import { fileError, NOT_A_DATABASE_MESSAGE } from './errors.js'
+import type { SqliteFacts } from '../../../engine/facts.ts'
+import { fieldOf } from '../../../util/sql-query.ts'
+import { fileError, NOT_A_DATABASE_MESSAGE } from './errors.ts'
 
 const MAX_LINKS = 40
 /** Linux file systems that several machines can mount, by their number in statfs(2). */

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto'
 import { readFileSync, readlinkSync } from 'node:fs'
 import { hostname } from 'node:os'
-import { fieldOf } from '../../../util/sql-query.js'
+import { fieldOf } from '../../../util/sql-query.ts'
 
 const PROCESS_ID_PATTERN = /^([1-9]\d{0,9})@([\w-]+)$/
 const LOGON_SID_PATTERN = /S-1-5-5-\d+-[1-9]\d*/

@@ -2,11 +2,11 @@ import type { FSWatcher } from 'node:fs'
 import type {
   SubscriberConnection,
   SubscriberConnectionHandlers,
-} from '../../../engine/subscriptions/subscriber.js'
-import { systemClock, type Timer } from '../../../util/clock.js'
-import type { SqliteConnection } from './connection.js'
-import { LAST_MESSAGE, MESSAGES_AFTER } from './dialect.js'
-import { watchSignals } from './wake-file.js'
+} from '../../../engine/subscriptions/subscriber.ts'
+import { systemClock, type Timer } from '../../../util/clock.ts'
+import type { SqliteConnection } from './connection.ts'
+import { LAST_MESSAGE, MESSAGES_AFTER } from './dialect.ts'
+import { watchSignals } from './wake-file.ts'
 
 /** How often messages are read without a signal, which is lost if its sender dies just after the commit. */
 const POLL_MS = 1_000

@@ -1,16 +1,16 @@
-import { pause, type Clock } from '../../../util/clock.js'
-import { setReplyTimer, withTimeout } from '../../../util/timeouts.js'
-import { Connection, connectionLossError, type Reply, type ConnectResponse } from './connection.js'
-import { inheritAcl, NAMED_ACLS, type Acl } from './acl.js'
-import { ConnectFailures } from './connect-failures.js'
-import { LookupTimeoutError, type Endpoint } from './endpoints.js'
-import { hasCode, ZooKeeperError } from './errors.js'
-import { logIn, type Login } from './login.js'
-import { EphemeralTracker } from './ephemeral-tracker.js'
-import { ReplyTimeout } from './reply-timeout.js'
-import { replyTimeoutMs } from './session-validity.js'
-import { CLOSE, getAcl, NodeRequests, setWatches, type Request } from './requests.js'
-import { ServerList } from './server-list.js'
+import { pause, type Clock } from '../../../util/clock.ts'
+import { setReplyTimer, withTimeout } from '../../../util/timeouts.ts'
+import { Connection, connectionLossError, type Reply, type ConnectResponse } from './connection.ts'
+import { inheritAcl, NAMED_ACLS, type Acl } from './acl.ts'
+import { ConnectFailures } from './connect-failures.ts'
+import { LookupTimeoutError, type Endpoint } from './endpoints.ts'
+import { hasCode, ZooKeeperError } from './errors.ts'
+import { logIn, type Login } from './login.ts'
+import { EphemeralTracker } from './ephemeral-tracker.ts'
+import { ReplyTimeout } from './reply-timeout.ts'
+import { replyTimeoutMs } from './session-validity.ts'
+import { CLOSE, getAcl, NodeRequests, setWatches, type Request } from './requests.ts'
+import { ServerList } from './server-list.ts'
 import type {
   Children,
   CreatedNode,
@@ -25,8 +25,8 @@ import type {
   Watcher,
   WriteResult,
   SessionState,
-} from './session.js'
-import { Watches } from './watches.js'
+} from './session.ts'
+import { Watches } from './watches.ts'
 
 const NO_PASSWORD = Buffer.alloc(16)
 const NO_DATA = Buffer.alloc(0)

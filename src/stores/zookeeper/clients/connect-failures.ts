@@ -1,6 +1,6 @@
 import type { ConnectionOptions } from 'node:tls'
-import { describeEndpoint, type Endpoint } from './endpoints.js'
-import { readStatus } from './four-letter-words.js'
+import { describeEndpoint, type Endpoint } from './endpoints.ts'
+import { readStatus } from './four-letter-words.ts'
 
 const DIAGNOSIS_TIMEOUT_MS = 1_000
 const HANDSHAKE_DROPPED_MESSAGE = 'the server dropped the connection during the handshake'

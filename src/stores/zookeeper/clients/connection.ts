@@ -1,12 +1,12 @@
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
-import type { Clock, Timer } from '../../../util/clock.js'
-import { setReplyTimer } from '../../../util/timeouts.js'
-import { afterTick } from '../../../util/defer.js'
-import { HandshakeDroppedError } from './connect-failures.js'
-import { dial, isConnectionReset, type Endpoint } from './endpoints.js'
-import { serverError, ZooKeeperError } from './errors.js'
-import { FrameSplitter, JuteReader, JuteWriter, MAX_FRAME_BYTES, type Frame } from './jute.js'
+import type { Clock, Timer } from '../../../util/clock.ts'
+import { setReplyTimer } from '../../../util/timeouts.ts'
+import { afterTick } from '../../../util/defer.ts'
+import { HandshakeDroppedError } from './connect-failures.ts'
+import { dial, isConnectionReset, type Endpoint } from './endpoints.ts'
+import { serverError, ZooKeeperError } from './errors.ts'
+import { FrameSplitter, JuteReader, JuteWriter, MAX_FRAME_BYTES, type Frame } from './jute.ts'
 import {
   initialAnsweredPings,
   recordPing,
@@ -14,10 +14,10 @@ import {
   validityOfWrite,
   type AnsweredPing,
   type ClockReading,
-} from './session-validity.js'
-import type { ReplyTimeout } from './reply-timeout.js'
-import { PING, XID, type Request } from './requests.js'
-import type { SessionValidity } from './session.js'
+} from './session-validity.ts'
+import type { ReplyTimeout } from './reply-timeout.ts'
+import { PING, XID, type Request } from './requests.ts'
+import type { SessionValidity } from './session.ts'
 
 /** The id and password with which a session resumes on a new connection. */
 export interface SessionCredentials {

@@ -1,5 +1,5 @@
-import { ZooKeeperError } from './errors.js'
-import type { MultiOp, MultiOpResult } from './session.js'
+import { ZooKeeperError } from './errors.ts'
+import type { MultiOp, MultiOpResult } from './session.ts'
 
 /** The counter that the server appends to a sequential node: ten characters, or eleven if it is negative. */
 const SEQUENCE_SUFFIX = /^-?\d{9,10}$/

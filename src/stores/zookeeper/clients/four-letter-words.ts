@@ -1,7 +1,7 @@
 /** ZooKeeper's four-letter commands, which need no session and work without a quorum. */
 import type { ConnectionOptions } from 'node:tls'
-import { withTimeout } from '../../../util/timeouts.js'
-import { dial, isConnectionReset, type Endpoint } from './endpoints.js'
+import { withTimeout } from '../../../util/timeouts.ts'
+import { dial, isConnectionReset, type Endpoint } from './endpoints.ts'
 
 /** The limit on a reply's length, far above what `srvr` and `conf` return. */
 const MAX_REPLY_LENGTH = 64 * 2 ** 10

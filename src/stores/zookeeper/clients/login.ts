@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto'
-import type { Connection } from './connection.js'
-import { hasCode, ZooKeeperError } from './errors.js'
-import { auth, sasl } from './requests.js'
+import type { Connection } from './connection.ts'
+import { hasCode, ZooKeeperError } from './errors.ts'
+import { auth, sasl } from './requests.ts'
 
 /** The user's credentials, and the authentication method. */
 export interface Login {

@@ -1,12 +1,12 @@
-import { pause } from '../../../util/clock.js'
-import type { ConnectMonitor } from '../../../util/connect-monitor.js'
-import { parseAddressOf } from '../../address/address.js'
-import type { ZooKeeperAddress } from '../../address/zookeeper.js'
-import { connectionLossError } from './connection.js'
-import { hasCode } from './errors.js'
-import { ClientSession } from './client-session.js'
-import type { SessionConfig } from './session.js'
-import { nodeTls } from '../../../util/tls.js'
+import { pause } from '../../../util/clock.ts'
+import type { ConnectMonitor } from '../../../util/connect-monitor.ts'
+import { parseAddressOf } from '../../address/address.ts'
+import type { ZooKeeperAddress } from '../../address/zookeeper.ts'
+import { connectionLossError } from './connection.ts'
+import { hasCode } from './errors.ts'
+import { ClientSession } from './client-session.ts'
+import type { SessionConfig } from './session.ts'
+import { nodeTls } from '../../../util/tls.ts'
 
 /**
  * The delay before setup is retried. Without it, a server that throttles requests but keeps the connection

@@ -1,4 +1,4 @@
-import { pingIntervalMs, replyTimeoutMs } from './session-validity.js'
+import { pingIntervalMs, replyTimeoutMs } from './session-validity.ts'
 
 /** Two thirds of the session timeout, as in ZooKeeper's own client. The rest is left for reconnecting. */
 const MAX_FACTOR = 4

@@ -1,7 +1,7 @@
-import type { Acl, AclEntry } from './acl.js'
-import { serverError } from './errors.js'
-import type { JuteReader, JuteWriter } from './jute.js'
-import type { Children, CreatedNode, CreateMode, NodeData, Stat, MultiOp, MultiOpResult } from './session.js'
+import type { Acl, AclEntry } from './acl.ts'
+import { serverError } from './errors.ts'
+import type { JuteReader, JuteWriter } from './jute.ts'
+import type { Children, CreatedNode, CreateMode, NodeData, Stat, MultiOp, MultiOpResult } from './session.ts'
 
 /** A request, with the functions that encode it and decode its reply. */
 export interface Request<T> {

@@ -1,7 +1,7 @@
-import { backoffMs } from '../../../util/timeouts.js'
-import { shuffled } from '../../../util/objects.js'
-import type { Host } from '../../address/syntax.js'
-import { groupByFamily, resolveEndpoints, withLookupTimeout, type Endpoint } from './endpoints.js'
+import { backoffMs } from '../../../util/timeouts.ts'
+import { shuffled } from '../../../util/objects.ts'
+import type { Host } from '../../address/syntax.ts'
+import { groupByFamily, resolveEndpoints, withLookupTimeout, type Endpoint } from './endpoints.ts'
 
 const INITIAL_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 1_000

@@ -1,4 +1,4 @@
-import type { SessionValidity } from './session.js'
+import type { SessionValidity } from './session.ts'
 
 /**
  * The timing rules for a session with timeout T, as fractions of T.

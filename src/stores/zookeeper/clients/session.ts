@@ -6,9 +6,9 @@
  * writes. From these it computes how long a lock is safe to use (see `session-validity.ts`).
  */
 import type { ConnectionOptions } from 'node:tls'
-import type { Clock } from '../../../util/clock.js'
-import type { ZooKeeperAddress } from '../../address/zookeeper.js'
-import type { ZooKeeperError } from './errors.js'
+import type { Clock } from '../../../util/clock.ts'
+import type { ZooKeeperAddress } from '../../address/zookeeper.ts'
+import type { ZooKeeperError } from './errors.ts'
 
 /** The configuration of a client session. */
 export interface SessionConfig {

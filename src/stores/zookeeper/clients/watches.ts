@@ -1,5 +1,5 @@
-import type { WatchEvent, Watcher } from './session.js'
-import { SetMap } from '../../../util/set-map.js'
+import type { WatchEvent, Watcher } from './session.ts'
+import { SetMap } from '../../../util/set-map.ts'
 
 /** Whether a watch covers a znode's data or its list of children. */
 export type WatchType = 'data' | 'children'

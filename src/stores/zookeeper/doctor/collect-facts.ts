@@ -1,12 +1,12 @@
 /** Collects the facts about an ensemble that the doctor evaluates. */
-import type { ProbeResult, ZooKeeperFacts, RootNodeFacts, EnsembleSession } from '../../../engine/facts.js'
-import { messageOf } from '../../../util/errors.js'
-import { hasCode } from '../clients/errors.js'
-import { openSession, validateSessionConfig } from '../clients/open-session.js'
-import type { SessionConfig } from '../clients/session.js'
-import type { ClientSession } from '../clients/client-session.js'
-import { decodeName, parseQueueNode } from '../znodes/layout.js'
-import { probeHost, probeLock } from './probes.js'
+import type { ProbeResult, ZooKeeperFacts, RootNodeFacts, EnsembleSession } from '../../../engine/facts.ts'
+import { messageOf } from '../../../util/errors.ts'
+import { hasCode } from '../clients/errors.ts'
+import { openSession, validateSessionConfig } from '../clients/open-session.ts'
+import type { SessionConfig } from '../clients/session.ts'
+import type { ClientSession } from '../clients/client-session.ts'
+import { decodeName, parseQueueNode } from '../znodes/layout.ts'
+import { probeHost, probeLock } from './probes.ts'
 
 /** The maximum number of children of the root that are inspected. */
 const MAX_INSPECTED_CHILDREN = 100

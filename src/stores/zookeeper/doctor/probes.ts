@@ -1,12 +1,12 @@
 /** The doctor's active checks: four-letter commands to each server, and a trial lock. */
 import { randomUUID } from 'node:crypto'
-import { messageOf } from '../../../util/errors.js'
-import type { EnsembleServer, UnavailableServer, TestLockFailure } from '../../../engine/facts.js'
-import { formatHost, type Host } from '../../address/syntax.js'
-import { groupByFamily, describeEndpoint, resolveEndpoints, withLookupTimeout } from '../clients/endpoints.js'
-import { hasCode } from '../clients/errors.js'
-import { readStatus, sendCommand, type ProbeOptions } from '../clients/four-letter-words.js'
-import type { ClientSession } from '../clients/client-session.js'
+import { messageOf } from '../../../util/errors.ts'
+import type { EnsembleServer, UnavailableServer, TestLockFailure } from '../../../engine/facts.ts'
+import { formatHost, type Host } from '../../address/syntax.ts'
+import { groupByFamily, describeEndpoint, resolveEndpoints, withLookupTimeout } from '../clients/endpoints.ts'
+import { hasCode } from '../clients/errors.ts'
+import { readStatus, sendCommand, type ProbeOptions } from '../clients/four-letter-words.ts'
+import type { ClientSession } from '../clients/client-session.ts'
 
 const NO_DATA = Buffer.alloc(0)
 

@@ -1,7 +1,7 @@
-import { decodeCounterValue, encodeOption, type StoredOption } from '../../../engine/model/permits-option.js'
-import { RequestRecords } from '../../../engine/model/request-records.js'
-import { FREE, isEmpty, type KeyState } from '../../../engine/model/state.js'
-import type { StoredCounter } from '../znodes/counters.js'
+import { decodeCounterValue, encodeOption, type StoredOption } from '../../../engine/model/permits-option.ts'
+import { RequestRecords } from '../../../engine/model/request-records.ts'
+import { FREE, isEmpty, type KeyState } from '../../../engine/model/state.ts'
+import type { StoredCounter } from '../znodes/counters.ts'
 
 /**
  * The JSON stored in a counter's znode. `requests` records the recently applied requests, so that a retry is

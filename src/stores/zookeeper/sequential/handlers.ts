@@ -1,5 +1,5 @@
-import { EngineError, type Delivery } from '../../../engine/engine.js'
-import type { QueueEntryKind } from '../../../engine/model/sequence-queue.js'
+import { EngineError, type Delivery } from '../../../engine/engine.ts'
+import type { QueueEntryKind } from '../../../engine/model/sequence-queue.ts'
 import type {
   AcquireReply,
   BadTokenReply,
@@ -14,9 +14,9 @@ import type {
   ReadWriteOperation,
   ReleaseRequest,
   ReleaseReply,
-} from '../../../engine/operations.js'
-import type { QueueLocks, AcquireResult } from './locks.js'
-import type { QueueInspector } from './inspector.js'
+} from '../../../engine/operations.ts'
+import type { QueueLocks, AcquireResult } from './locks.ts'
+import type { QueueInspector } from './inspector.ts'
 
 /** The services that the lock handlers call. */
 export interface LockServices {

@@ -1,12 +1,12 @@
-import type { Clock } from '../../../util/clock.js'
-import { recordSend, type Delivery } from '../../../engine/delivery.js'
-import { EngineError, joinWrites } from '../../../engine/engine.js'
-import { holdersAndWaiters, type QueueEntryKind } from '../../../engine/model/sequence-queue.js'
-import type { InspectReply, DescribeLockReply } from '../../../engine/operations.js'
-import type { LocalEntries } from './local-entries.js'
-import { isWrongType, remainingMs, UNKNOWN_TTL_MS, beginWrite, type QueueDependencies } from './shared.js'
-import type { SessionManager } from './session-manager.js'
-import type { QueueNode } from '../znodes/types.js'
+import type { Clock } from '../../../util/clock.ts'
+import { recordSend, type Delivery } from '../../../engine/delivery.ts'
+import { EngineError, joinWrites } from '../../../engine/engine.ts'
+import { holdersAndWaiters, type QueueEntryKind } from '../../../engine/model/sequence-queue.ts'
+import type { InspectReply, DescribeLockReply } from '../../../engine/operations.ts'
+import type { LocalEntries } from './local-entries.ts'
+import { isWrongType, remainingMs, UNKNOWN_TTL_MS, beginWrite, type QueueDependencies } from './shared.ts'
+import type { SessionManager } from './session-manager.ts'
+import type { QueueNode } from '../znodes/types.ts'
 
 const MAX_LISTED_OWNERS = 100
 

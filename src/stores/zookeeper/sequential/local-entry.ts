@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto'
-import type { Clock, Timer } from '../../../util/clock.js'
-import type { Topic } from '../../../engine/engine.js'
-import type { QueueEntryKind } from '../../../engine/model/sequence-queue.js'
-import { SerialQueue } from '../../../util/defer.js'
-import type { Confirmation, NodeSpec, QueueNode } from '../znodes/types.js'
-import type { ZnodeSession } from '../znodes/session.js'
-import type { PathAllocation } from '../znodes/ephemeral-budget.js'
+import type { Clock, Timer } from '../../../util/clock.ts'
+import type { Topic } from '../../../engine/engine.ts'
+import type { QueueEntryKind } from '../../../engine/model/sequence-queue.ts'
+import { SerialQueue } from '../../../util/defer.ts'
+import type { Confirmation, NodeSpec, QueueNode } from '../znodes/types.ts'
+import type { ZnodeSession } from '../znodes/session.ts'
+import type { PathAllocation } from '../znodes/ephemeral-budget.ts'
 
 const TOPIC_FAMILY_BY_NODE_KIND: Readonly<Record<QueueEntryKind, Topic['family']>> = {
   lock: 'lock',

@@ -1,7 +1,7 @@
-import type { Clock } from '../../../util/clock.js'
-import { warn } from '../../../diagnostics.js'
-import { withPrintableName } from '../../../identity.js'
-import type { LocalQueueEntry } from './local-entry.js'
+import type { Clock } from '../../../util/clock.ts'
+import { warn } from '../../../diagnostics.ts'
+import { withPrintableName } from '../../../identity.ts'
+import type { LocalQueueEntry } from './local-entry.ts'
 
 const WARNING_CODE = 'HOLDFAST_MIN_HOLD'
 

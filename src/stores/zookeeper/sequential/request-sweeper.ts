@@ -1,10 +1,10 @@
-import { pause, type Clock } from '../../../util/clock.js'
-import { inRootContext } from '../../../util/root-context.js'
-import { EngineError } from '../../../engine/engine.js'
-import { RELEASE_REQUEST_PREFIX, RELEASE_REQUEST_TTL_MS } from '../../../engine/operations/latch.js'
-import type { SessionManager } from './session-manager.js'
-import type { ZnodeSession } from '../znodes/session.js'
-import type { StoredTick } from '../znodes/ticks.js'
+import { pause, type Clock } from '../../../util/clock.ts'
+import { inRootContext } from '../../../util/root-context.ts'
+import { EngineError } from '../../../engine/engine.ts'
+import { RELEASE_REQUEST_PREFIX, RELEASE_REQUEST_TTL_MS } from '../../../engine/operations/latch.ts'
+import type { SessionManager } from './session-manager.ts'
+import type { ZnodeSession } from '../znodes/session.ts'
+import type { StoredTick } from '../znodes/ticks.ts'
 
 /** The record with the time, in epoch milliseconds, before which no process starts another sweep. */
 const SCHEDULE_NAME = 'holdfast_request:sweep'

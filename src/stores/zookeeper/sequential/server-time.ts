@@ -1,5 +1,5 @@
-import type { Clock } from '../../../util/clock.js'
-import type { SessionManager } from './session-manager.js'
+import type { Clock } from '../../../util/clock.ts'
+import type { SessionManager } from './session-manager.ts'
 
 /** How long a reading serves. It bounds the error after a change of leader, or after this machine has slept. */
 const MAX_AGE_MS = 60_000

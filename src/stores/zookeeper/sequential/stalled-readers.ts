@@ -1,7 +1,7 @@
-import { holdBackLimitMs } from '../../../engine/model/reservation.js'
-import { firstEntry, isSequenceOverflowed, holdersAndWaiters } from '../../../engine/model/sequence-queue.js'
-import type { LocalQueueEntry } from './local-entry.js'
-import type { QueueSnapshot, QueueNode } from '../znodes/types.js'
+import { holdBackLimitMs } from '../../../engine/model/reservation.ts'
+import { firstEntry, isSequenceOverflowed, holdersAndWaiters } from '../../../engine/model/sequence-queue.ts'
+import type { LocalQueueEntry } from './local-entry.ts'
+import type { QueueSnapshot, QueueNode } from '../znodes/types.ts'
 
 /** Longer than on other stores, because ZooKeeper's users expect arrival order. */
 export const MIN_HOLD_BACK_MS = 5_000

@@ -1,7 +1,7 @@
 /** Runs the tick model on ZooKeeper, with optimistic concurrency. */
-import type { Clock } from '../../../util/clock.js'
-import type { Delivery } from '../../../engine/delivery.js'
-import { FREE } from '../../../engine/model/state.js'
+import type { Clock } from '../../../util/clock.ts'
+import type { Delivery } from '../../../engine/delivery.ts'
+import { FREE } from '../../../engine/model/state.ts'
 import {
   claim,
   decodeRun,
@@ -11,10 +11,10 @@ import {
   inspectClock,
   inspectRecord,
   replaceRecord,
-} from '../../../engine/model/tick.js'
-import type { ReplyOf, TickOperation } from '../../../engine/operations.js'
-import type { ZnodeSession } from '../znodes/session.js'
-import { beginWrite } from './shared.js'
+} from '../../../engine/model/tick.ts'
+import type { ReplyOf, TickOperation } from '../../../engine/operations.ts'
+import type { ZnodeSession } from '../znodes/session.ts'
+import { beginWrite } from './shared.ts'
 
 /** Applies an operation to a job's record, and resolves to the reply. */
 export async function applyToTick(

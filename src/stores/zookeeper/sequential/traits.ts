@@ -1,5 +1,5 @@
-import type { ObjectType } from '../../../diagnostics.js'
-import type { StoreTraits } from '../../../engine/engine.js'
+import type { ObjectType } from '../../../diagnostics.ts'
+import type { StoreTraits } from '../../../engine/engine.ts'
 
 /** The objects that ZooKeeper does not support, each with the advice for its error message. */
 const UNSUPPORTED_OBJECT_ADVICE: Readonly<Partial<Record<ObjectType, string>>> = {

@@ -1,5 +1,5 @@
-import type { WakeNotification, Subscription, Topic } from '../../../engine/engine.js'
-import { SetMap } from '../../../util/set-map.js'
+import type { WakeNotification, Subscription, Topic } from '../../../engine/engine.ts'
+import { SetMap } from '../../../util/set-map.ts'
 
 type WakeUpListener = (notification: WakeNotification) => void
 

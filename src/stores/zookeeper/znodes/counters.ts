@@ -1,9 +1,9 @@
-import { ZooKeeperError, type ZooKeeperErrorCode } from '../clients/errors.js'
-import type { MultiOp } from '../clients/session.js'
-import type { ClientSession } from '../clients/client-session.js'
-import type { EphemeralBudget, PathAllocation } from './ephemeral-budget.js'
-import { toEngineError, ignoreCodes } from './errors.js'
-import { encodeName } from './layout.js'
+import { ZooKeeperError, type ZooKeeperErrorCode } from '../clients/errors.ts'
+import type { MultiOp } from '../clients/session.ts'
+import type { ClientSession } from '../clients/client-session.ts'
+import type { EphemeralBudget, PathAllocation } from './ephemeral-budget.ts'
+import { toEngineError, ignoreCodes } from './errors.ts'
+import { encodeName } from './layout.ts'
 
 const NO_DATA = Buffer.alloc(0)
 /** The errors which mean that another client wrote first. */

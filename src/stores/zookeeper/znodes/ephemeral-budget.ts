@@ -1,4 +1,4 @@
-import { EngineError } from '../../../engine/engine.js'
+import { EngineError } from '../../../engine/engine.ts'
 
 /**
  * The default limit on the total size of a session's ephemeral paths. It is just below ZooKeeper's default

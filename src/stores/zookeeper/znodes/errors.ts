@@ -1,5 +1,5 @@
-import { EngineError, type EngineErrorKind } from '../../../engine/engine.js'
-import { hasCode, ZooKeeperError, type ZooKeeperErrorCode } from '../clients/errors.js'
+import { EngineError, type EngineErrorKind } from '../../../engine/engine.ts'
+import { hasCode, ZooKeeperError, type ZooKeeperErrorCode } from '../clients/errors.ts'
 
 /** The errors that may go away on a retry. A refused first login is final, but it never reaches an engine. */
 const RETRYABLE_CODES: ReadonlySet<ZooKeeperErrorCode> = new Set<ZooKeeperErrorCode>([

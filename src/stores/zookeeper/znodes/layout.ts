@@ -2,9 +2,9 @@
  * The names and data of znodes. Holdfast writes the format of Apache Curator's recipes, and also reads that
  * of other clients.
  */
-import { firstEntry, type QueueEntryKind } from '../../../engine/model/sequence-queue.js'
-import type { Children } from '../clients/session.js'
-import type { NodeSpec, QueueSnapshot, QueueNode } from './types.js'
+import { firstEntry, type QueueEntryKind } from '../../../engine/model/sequence-queue.ts'
+import type { Children } from '../clients/session.ts'
+import type { NodeSpec, QueueSnapshot, QueueNode } from './types.ts'
 
 /** The text before the sequence number, by which Curator recognises the kind of a node. */
 const NODE_NAME_MARKER_BY_KIND: Readonly<Record<QueueEntryKind, string>> = {

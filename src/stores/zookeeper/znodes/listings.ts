@@ -1,6 +1,6 @@
-import type { ClientSession } from '../clients/client-session.js'
-import { parseQueue } from './layout.js'
-import type { QueueSnapshot } from './types.js'
+import type { ClientSession } from '../clients/client-session.ts'
+import { parseQueue } from './layout.ts'
+import type { QueueSnapshot } from './types.ts'
 
 interface InFlightListing {
   readonly snapshot: Promise<QueueSnapshot>

@@ -1,8 +1,8 @@
-import type { ClientSession } from '../clients/client-session.js'
-import { ignoreCodes } from './errors.js'
-import { nodePathPrefix, encodeName, parseQueueNode } from './layout.js'
-import type { NodeSpec, QueueNode } from './types.js'
-import type { ReservationSet } from '../../../engine/operations.js'
+import type { ClientSession } from '../clients/client-session.ts'
+import { ignoreCodes } from './errors.ts'
+import { nodePathPrefix, encodeName, parseQueueNode } from './layout.ts'
+import type { NodeSpec, QueueNode } from './types.ts'
+import type { ReservationSet } from '../../../engine/operations.ts'
 
 /**
  * The suffix that replaces the sequence number in the name of a reservation node that must not block anyone.

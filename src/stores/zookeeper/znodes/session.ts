@@ -1,15 +1,15 @@
 import { randomUUID } from 'node:crypto'
-import { EngineError } from '../../../engine/engine.js'
-import { ZooKeeperError } from '../clients/errors.js'
-import type { SessionValidity, MultiOp, Stat, SessionState, SessionListener } from '../clients/session.js'
-import type { ClientSession } from '../clients/client-session.js'
-import { EphemeralBudget, type PathAllocation } from './ephemeral-budget.js'
-import { rethrowAsUnknownOutcome, toEngineError, withEngineErrors, ignoreCodes } from './errors.js'
-import { SharedListings } from './listings.js'
-import { permitPathPrefix, PermitZnodes } from './permits.js'
-import { reservationPathPrefix, ReservationZnodes } from './reservations.js'
-import { TickZnodes } from './ticks.js'
-import { CounterZnodes } from './counters.js'
+import { EngineError } from '../../../engine/engine.ts'
+import { ZooKeeperError } from '../clients/errors.ts'
+import type { SessionValidity, MultiOp, Stat, SessionState, SessionListener } from '../clients/session.ts'
+import type { ClientSession } from '../clients/client-session.ts'
+import { EphemeralBudget, type PathAllocation } from './ephemeral-budget.ts'
+import { rethrowAsUnknownOutcome, toEngineError, withEngineErrors, ignoreCodes } from './errors.ts'
+import { SharedListings } from './listings.ts'
+import { permitPathPrefix, PermitZnodes } from './permits.ts'
+import { reservationPathPrefix, ReservationZnodes } from './reservations.ts'
+import { TickZnodes } from './ticks.ts'
+import { CounterZnodes } from './counters.ts'
 import {
   encodeOwner,
   describeChildren,
@@ -19,8 +19,8 @@ import {
   encodeName,
   parseQueueNode,
   pathWithSameSequence,
-} from './layout.js'
-import type { NodeSpec, QueueSnapshot, Confirmation, QueueNode } from './types.js'
+} from './layout.ts'
+import type { NodeSpec, QueueSnapshot, Confirmation, QueueNode } from './types.ts'
 
 const NO_DATA = Buffer.alloc(0)
 const GUARANTEED_FRACTION_OF_SESSION_TIMEOUT = 2 / 3

@@ -1,6 +1,6 @@
-import type { ClientSession } from '../clients/client-session.js'
-import { ignoreCodes } from './errors.js'
-import { decodeName, encodeName } from './layout.js'
+import type { ClientSession } from '../clients/client-session.ts'
+import { ignoreCodes } from './errors.ts'
+import { decodeName, encodeName } from './layout.ts'
 
 /** The data of a job's tick record or run record, with the version needed to update it. */
 export interface StoredTick {

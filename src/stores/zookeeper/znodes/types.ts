@@ -1,4 +1,4 @@
-import type { QueueEntry, QueueEntryKind } from '../../../engine/model/sequence-queue.js'
+import type { QueueEntry, QueueEntryKind } from '../../../engine/model/sequence-queue.ts'
 
 /** A queue entry together with the path of its znode. */
 export interface QueueNode extends QueueEntry {

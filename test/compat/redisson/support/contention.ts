@@ -1,9 +1,9 @@
 /** The Node side of a contention test. It makes the same checks as Contest.java in `interop/`, with raw commands. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect } from 'vitest'
-import type { Raw } from '../../../support/raw.js'
-import type { CanaryKind } from './java-peer.js'
-import { ITERATION_FACTOR, type TestScope } from './fixture.js'
+import type { Raw } from '../../../support/raw.ts'
+import type { CanaryKind } from './java-peer.ts'
+import { ITERATION_FACTOR, type TestScope } from './fixture.ts'
 
 /** An acquired lock or permit. */
 export interface Hold {

@@ -1,5 +1,5 @@
 /** Proxies that call Redisson objects from one Java thread. All times are in ms. */
-import { MS, type JavaResult, type Argument, type JavaThread } from './java-peer.js'
+import { MS, type JavaResult, type Argument, type JavaThread } from './java-peer.ts'
 
 /** Returns the string by which the Java peer identifies a named Redisson object. */
 export function reference(factory: string, name: string, part?: 'readLock' | 'writeLock'): string {

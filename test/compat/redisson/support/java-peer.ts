@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
-import { eventually } from '../../../support/eventually.js'
-import { parseTurn, type Turn, type TurnsPlan } from '../../../support/java-turns.js'
+import { eventually } from '../../../support/eventually.ts'
+import { parseTurn, type Turn, type TurnsPlan } from '../../../support/java-turns.ts'
 import type { RedissonPeer } from '../../../../tools/servers/redisson-peer.mjs'
 
 /** An argument of a Java method. A number is passed as int or long, whichever the method takes. */

@@ -1,12 +1,12 @@
 /** Runs the Nest recipe of docs/recipes/frameworks.md, as written, in an application with MikroORM on PostgreSQL. */
 import { beforeAll, expect, test } from 'vitest'
-import { connect, type Holdfast } from '../../../../src/index.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
-import { eventually } from '../../../support/eventually.js'
-import { readPage } from '../../../support/manual.js'
-import { freePort } from '../../../support/ports.js'
-import { HTTP_SERVER, paste, replaceIn, serviceOf } from '../pasted-code.js'
-import { Application, filesOf, SETUP_TIMEOUT_MS, type Program } from './application.js'
+import { connect, type Holdfast } from '../../../../src/index.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { readPage } from '../../../support/manual.ts'
+import { freePort } from '../../../support/ports.ts'
+import { HTTP_SERVER, paste, replaceIn, serviceOf } from '../pasted-code.ts'
+import { Application, filesOf, SETUP_TIMEOUT_MS, type Program } from './application.ts'
 
 const SLOW_MS = 120_000
 

@@ -7,8 +7,8 @@ import {
   type AdapterError,
   type RawReply,
   type Script,
-} from '../../../../src/stores/redis/clients/adapter.js'
-import type { RedisServer } from '../../../support/server.js'
+} from '../../../../src/stores/redis/clients/adapter.ts'
+import type { RedisServer } from '../../../support/server.ts'
 
 export function script(source: string): Script {
   return { name: 'test', source, sha: createHash('sha1').update(source).digest('hex') }

@@ -1,8 +1,8 @@
 import { expect, onTestFinished } from 'vitest'
-import { connect, type Holdfast, type HoldfastOptions } from '../../../../src/index.js'
-import { currentProcess } from '../../../sim/core/process.js'
-import { currentSimulation } from '../../../sim/core/simulation.js'
-import type { Connection } from '../../../sim/core/network.js'
+import { connect, type Holdfast, type HoldfastOptions } from '../../../../src/index.ts'
+import { currentProcess } from '../../../sim/core/process.ts'
+import { currentSimulation } from '../../../sim/core/simulation.ts'
+import type { Connection } from '../../../sim/core/network.ts'
 
 /** Calls `connect()`, and closes the instance after the test. */
 export async function connectForTest(url: string, options: HoldfastOptions = {}): Promise<Holdfast> {

@@ -1,11 +1,11 @@
 import { Socket, type LookupFunction } from 'node:net'
 import { createClient } from 'redis'
 import { expect, test, vi } from 'vitest'
-import { createHoldfast } from '../../../../src/index.js'
-import { destroyClient } from '../../../../src/stores/redis/clients/node-redis/client.js'
-import { eventually } from '../../../support/eventually.js'
-import { nodeRedis5 } from '../../../support/node-redis-5.js'
-import { startRedis } from '../../../support/server.js'
+import { createHoldfast } from '../../../../src/index.ts'
+import { destroyClient } from '../../../../src/stores/redis/clients/node-redis/client.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { nodeRedis5 } from '../../../support/node-redis-5.ts'
+import { startRedis } from '../../../support/server.ts'
 
 test.for([
   ['node-redis 5', nodeRedis5.createClient, {}],

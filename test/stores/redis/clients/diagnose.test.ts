@@ -2,10 +2,10 @@ import dns from 'node:dns'
 import { once } from 'node:events'
 import { createServer, type AddressInfo } from 'node:net'
 import { expect, test, vi } from 'vitest'
-import { parseAddressOf } from '../../../../src/stores/address/address.js'
-import { diagnoseConnection } from '../../../../src/stores/redis/clients/diagnose.js'
-import { makeCertificates } from '../../../support/access.js'
-import { startRedis } from '../../../support/server.js'
+import { parseAddressOf } from '../../../../src/stores/address/address.ts'
+import { diagnoseConnection } from '../../../../src/stores/redis/clients/diagnose.ts'
+import { makeCertificates } from '../../../support/access.ts'
+import { startRedis } from '../../../support/server.ts'
 
 test("`diagnoseConnection` does not contact the URL's host when a `path` parameter names a Unix socket instead", async () => {
   let connections = 0

@@ -2,7 +2,7 @@
  * Classifies error messages of client libraries and other server versions. The suites cover errors from a
  * live server.
  */
-import '../../../support/require-glide.js'
+import '../../../support/require-glide.ts'
 import {
   CircuitBreakerError,
   ClosingError,
@@ -11,15 +11,15 @@ import {
   TimeoutError,
 } from '@valkey/valkey-glide'
 import { describe, expect, it } from 'vitest'
-import { AdapterError } from '../../../../src/stores/redis/clients/adapter.js'
-import { translateError } from '../../../../src/stores/redis/errors.js'
-import { lockAcquire } from '../../../../src/stores/redis/scripts.js'
-import { replyCode, toAdapterError, toWaitError } from '../../../../src/stores/redis/clients/errors.js'
+import { AdapterError } from '../../../../src/stores/redis/clients/adapter.ts'
+import { translateError } from '../../../../src/stores/redis/errors.ts'
+import { lockAcquire } from '../../../../src/stores/redis/scripts.ts'
+import { replyCode, toAdapterError, toWaitError } from '../../../../src/stores/redis/clients/errors.ts'
 import {
   normalise,
   normaliseGlideReply,
   normaliseStringNumbers,
-} from '../../../../src/stores/redis/clients/replies.js'
+} from '../../../../src/stores/redis/clients/replies.ts'
 
 const REDIS_6_SCRIPT_PREFIX =
   'ERR Error running script (call to f_6b1bf486c81ceb7edf3c093f4c48582e38c0e791): @user_script:1: '

@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
-import { startRedis } from '../../../support/server.js'
-import { TS_LOADER } from '../../../support/ts-loader.js'
+import { startRedis } from '../../../support/server.ts'
+import { TS_LOADER } from '../../../support/ts-loader.ts'
 
 const PROGRAM = join(import.meta.dirname, 'failed-connect.program.ts')
 

@@ -1,5 +1,5 @@
 /** Connects to two servers that never reply, as each topology. Usage: PORT PORT */
-import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
+import { connectTo } from '../../../../src/stores/redis/clients/connect.ts'
 
 const [first = '', second = ''] = process.argv.slice(2)
 const hosts = `127.0.0.1:${first},127.0.0.1:${second}`

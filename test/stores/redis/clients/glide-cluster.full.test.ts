@@ -1,13 +1,13 @@
 /** valkey-glide does not expose the cluster topology, so the adapter discovers it separately. */
 import { afterAll, beforeAll, beforeEach, afterEach, describe, expect, it } from 'vitest'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import type { ClientAdapter, SubscriberEvents } from '../../../../src/stores/redis/clients/adapter.js'
-import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
-import { startCluster, type TestCluster } from '../../../support/cluster.js'
-import { eventually } from '../../../support/eventually.js'
-import { GLIDE_TIMEOUTS, GlideClusterClient } from '../../../support/glide.js'
-import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
-import { failure, INCR, delivery, run, script } from './calls.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import type { ClientAdapter, SubscriberEvents } from '../../../../src/stores/redis/clients/adapter.ts'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.ts'
+import { startCluster, type TestCluster } from '../../../support/cluster.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { GLIDE_TIMEOUTS, GlideClusterClient } from '../../../support/glide.ts'
+import { startTcpProxy } from '../../../support/databases/tcp-proxy.ts'
+import { failure, INCR, delivery, run, script } from './calls.ts'
 
 const LONG_MS = 60_000
 const ONE_ACK = { acks: 1, timeoutMs: 5_000, responseTimeoutMs: 8_000 }

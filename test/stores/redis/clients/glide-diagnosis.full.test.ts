@@ -1,12 +1,12 @@
 /** Tests the connections that the valkey-glide adapter opens to find out why its client is disconnected. */
 import { expect, onTestFinished, test } from 'vitest'
-import { GlideAdapter } from '../../../../src/stores/redis/clients/glide/adapter.js'
-import type { GlideClient as Client } from '../../../../src/stores/redis/clients/glide/client.js'
-import { eventLoopTurns } from '../../../contract/concurrency.js'
-import { eventually } from '../../../support/eventually.js'
-import { GlideClient } from '../../../support/glide.js'
-import { startProxy } from '../../../support/proxy.js'
-import { startRedis } from '../../../support/server.js'
+import { GlideAdapter } from '../../../../src/stores/redis/clients/glide/adapter.ts'
+import type { GlideClient as Client } from '../../../../src/stores/redis/clients/glide/client.ts'
+import { eventLoopTurns } from '../../../contract/concurrency.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { GlideClient } from '../../../support/glide.ts'
+import { startProxy } from '../../../support/proxy.ts'
+import { startRedis } from '../../../support/server.ts'
 
 /** Returns an adapter whose probes time out, and a proxy that carries only its test connections. */
 async function startWaiting(now: () => number, settings: object = {}, hasReplied = true) {

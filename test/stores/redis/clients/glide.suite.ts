@@ -3,14 +3,14 @@
  * duplicate.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
-import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
-import { eventually } from '../../../support/eventually.js'
-import { GLIDE_TIMEOUTS, GlideClient } from '../../../support/glide.js'
-import { startProxy, type Proxy } from '../../../support/proxy.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { failure, INCR, delivery, run } from './calls.js'
-import { open, type OpenClient, type Variant } from './variants.js'
+import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.ts'
+import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { GLIDE_TIMEOUTS, GlideClient } from '../../../support/glide.ts'
+import { startProxy, type Proxy } from '../../../support/proxy.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { failure, INCR, delivery, run } from './calls.ts'
+import { open, type OpenClient, type Variant } from './variants.ts'
 
 const NO_EVENTS = { onMessage: () => undefined, onResync: () => undefined, onDown: () => undefined }
 

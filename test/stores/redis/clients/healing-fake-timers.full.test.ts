@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { startProxy } from '../../../support/proxy.js'
-import { startRedis } from '../../../support/server.js'
-import { connectForTest } from './connect-with.js'
+import { startProxy } from '../../../support/proxy.ts'
+import { startRedis } from '../../../support/server.ts'
+import { connectForTest } from './connect-with.ts'
 
 test("a dead link is replaced after the application's tests have used fake timers", async () => {
   await using server = await startRedis()

@@ -1,12 +1,12 @@
 /** A client from `connect()` replaces its dead links with replicas, Sentinels and in a cluster. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
-import { simulateRedis, startForSuite } from '../../../contract/servers.js'
-import { currentSimulation } from '../../../sim/core/simulation.js'
-import { startCluster } from '../../../support/cluster.js'
-import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.js'
-import { connectForTest, openConnections, silence } from './connect-with.js'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.ts'
+import { simulateRedis, startForSuite } from '../../../contract/servers.ts'
+import { currentSimulation } from '../../../sim/core/simulation.ts'
+import { startCluster } from '../../../support/cluster.ts'
+import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.ts'
+import { connectForTest, openConnections, silence } from './connect-with.ts'
 
 /** In a cluster, each name is on another primary. */
 const NAMES = ['a', 'b', 'c']

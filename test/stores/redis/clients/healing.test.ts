@@ -2,13 +2,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { collectEvents } from '../../../contract/events.js'
-import { simulateRedis, startForSuite } from '../../../contract/servers.js'
-import { currentSimulation } from '../../../sim/core/simulation.js'
-import { eventually } from '../../../support/eventually.js'
-import { startProxy, type Proxy } from '../../../support/proxy.js'
-import { startRedis } from '../../../support/server.js'
-import { connectForTest, openConnections, silence } from './connect-with.js'
+import { collectEvents } from '../../../contract/events.ts'
+import { simulateRedis, startForSuite } from '../../../contract/servers.ts'
+import { currentSimulation } from '../../../sim/core/simulation.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startProxy, type Proxy } from '../../../support/proxy.ts'
+import { startRedis } from '../../../support/server.ts'
+import { connectForTest, openConnections, silence } from './connect-with.ts'
 
 const server = startForSuite(startRedis)
 simulateRedis(() => ({ primaries: [server()] }))

@@ -1,9 +1,9 @@
 import { describe, test } from 'vitest'
-import { startForSuite } from '../../../contract/servers.js'
-import { startCluster } from '../../../support/cluster.js'
-import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.js'
-import { startRedis } from '../../../support/server.js'
-import { expectToEndAfter } from './idle-process.js'
+import { startForSuite } from '../../../contract/servers.ts'
+import { startCluster } from '../../../support/cluster.ts'
+import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.ts'
+import { startRedis } from '../../../support/server.ts'
+import { expectToEndAfter } from './idle-process.ts'
 
 function testIdleProcess(url: () => string): void {
   test('the process ends after its work', { timeout: 120_000 }, () =>

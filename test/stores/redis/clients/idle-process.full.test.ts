@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { eventually } from '../../../support/eventually.js'
-import { startProxy } from '../../../support/proxy.js'
-import { startRedis } from '../../../support/server.js'
-import { expectToEndAfter } from './idle-process.js'
+import { eventually } from '../../../support/eventually.ts'
+import { startProxy } from '../../../support/proxy.ts'
+import { startRedis } from '../../../support/server.ts'
+import { expectToEndAfter } from './idle-process.ts'
 
 test('every kind of work keeps the process alive, and the idle instance lets it end', async () => {
   await using server = await startRedis()

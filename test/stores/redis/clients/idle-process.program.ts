@@ -1,6 +1,6 @@
 /** The child process of idle-process.ts. It prints each step that it stays alive to finish. */
 import assert from 'node:assert/strict'
-import { connect, createHoldfast } from '../../../../src/index.js'
+import { connect, createHoldfast } from '../../../../src/index.ts'
 
 const [url = '', ...names] = process.argv.slice(2)
 const options = {

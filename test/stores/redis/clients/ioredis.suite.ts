@@ -1,15 +1,15 @@
 /** Tests specific to ioredis: key prefixes, monitor mode, and options that queue or drop commands. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Redis } from 'ioredis'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/client.js'
-import { lightCommandClass } from '../../../../src/stores/redis/clients/ioredis/light-command.js'
-import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
-import { simulateEachTest } from '../../../sim/each-test.js'
-import { eventually } from '../../../support/eventually.js'
-import { startProxy, type Proxy } from '../../../support/proxy.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { ECHO, failure, GET, INCR, delivery, run, SET } from './calls.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/client.ts'
+import { lightCommandClass } from '../../../../src/stores/redis/clients/ioredis/light-command.ts'
+import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.ts'
+import { simulateEachTest } from '../../../sim/each-test.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startProxy, type Proxy } from '../../../support/proxy.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { ECHO, failure, GET, INCR, delivery, run, SET } from './calls.ts'
 
 const retryImmediately = (): number => 1
 

@@ -3,9 +3,9 @@ import { inspect } from 'node:util'
 import { Redis } from 'ioredis5'
 import { createClient } from 'redis'
 import { expect, onTestFinished, test } from 'vitest'
-import { createHoldfast } from '../../../../src/index.js'
-import { connectionErrorOf, toAdapterError } from '../../../../src/stores/redis/clients/errors.js'
-import { startRedis } from '../../../support/server.js'
+import { createHoldfast } from '../../../../src/index.ts'
+import { connectionErrorOf, toAdapterError } from '../../../../src/stores/redis/clients/errors.ts'
+import { startRedis } from '../../../support/server.ts'
 
 const ignore = () => undefined
 const printed = (value: unknown) => inspect(value, { depth: null })

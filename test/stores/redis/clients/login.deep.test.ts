@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { startRedis } from '../../../support/server.js'
-import { connectForTest } from './connect-with.js'
+import { startRedis } from '../../../support/server.ts'
+import { connectForTest } from './connect-with.ts'
 
 test('connect() works on a server that lacks HELLO', async () => {
   await using server = await startRedis({ args: ['--rename-command', 'HELLO', ''] })

@@ -5,10 +5,10 @@ import { connect as connectSocket, createServer, type AddressInfo } from 'node:n
 import { inspect } from 'node:util'
 import { Redis } from 'ioredis5'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { createHoldfast } from '../../../../src/index.js'
-import { startForSuite } from '../../../contract/servers.js'
-import { startRedis } from '../../../support/server.js'
-import { connectForTest } from './connect-with.js'
+import { createHoldfast } from '../../../../src/index.ts'
+import { startForSuite } from '../../../contract/servers.ts'
+import { startRedis } from '../../../support/server.ts'
+import { connectForTest } from './connect-with.ts'
 
 const server = startForSuite(() => startRedis({ access: { password: 'a b' } }))
 

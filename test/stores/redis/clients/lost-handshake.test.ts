@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
-import { openFixture } from '../../../faults/support/fixture.js'
-import { simulateEachTest } from '../../../sim/each-test.js'
-import { eventually } from '../../../support/eventually.js'
-import type { Request } from '../../../support/proxy-rules.js'
+import { connectTo } from '../../../../src/stores/redis/clients/connect.ts'
+import { openFixture } from '../../../faults/support/fixture.ts'
+import { simulateEachTest } from '../../../sim/each-test.ts'
+import { eventually } from '../../../support/eventually.ts'
+import type { Request } from '../../../support/proxy-rules.ts'
 
 simulateEachTest()
 

@@ -10,11 +10,11 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createHoldfast, type Holdfast } from 'holdfast'
 import { createClientPool, createSentinel } from 'redis5'
 import { expect, onTestFinished, test } from 'vitest'
-import { CLIENTS } from '../../../contract/clients.js'
-import type { Endpoint } from '../../../contract/topologies.js'
-import { startCluster } from '../../../support/cluster.js'
-import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
+import { CLIENTS } from '../../../contract/clients.ts'
+import type { Endpoint } from '../../../contract/topologies.ts'
+import { startCluster } from '../../../support/cluster.ts'
+import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
 
 interface Deployment {
   readonly servers: AsyncDisposable

@@ -1,17 +1,17 @@
 /** Tests the subscriber of an adapter. Runs for every client library. */
 import { execFile } from 'node:child_process'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
-import type { SubscriberEvents, SubscriberAdapter } from '../../../../src/stores/redis/clients/adapter.js'
-import { outside } from '../../../sim/core/simulation.js'
-import { simulateEachTest } from '../../../sim/each-test.js'
-import { eventually } from '../../../support/eventually.js'
-import { freePort } from '../../../support/ports.js'
-import { startProxy, type Proxy } from '../../../support/proxy.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { open, type OpenClient, type Settings, type Variant } from './variants.js'
-import { TS_LOADER } from '../../../support/ts-loader.js'
-import { IS_MATRIX_RUN } from '../../../support/matrix.js'
+import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.ts'
+import type { SubscriberEvents, SubscriberAdapter } from '../../../../src/stores/redis/clients/adapter.ts'
+import { outside } from '../../../sim/core/simulation.ts'
+import { simulateEachTest } from '../../../sim/each-test.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { freePort } from '../../../support/ports.ts'
+import { startProxy, type Proxy } from '../../../support/proxy.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { open, type OpenClient, type Settings, type Variant } from './variants.ts'
+import { TS_LOADER } from '../../../support/ts-loader.ts'
+import { IS_MATRIX_RUN } from '../../../support/matrix.ts'
 
 /** Records the events of a subscriber in order. */
 class EventLog implements SubscriberEvents {

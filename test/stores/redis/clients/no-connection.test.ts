@@ -1,10 +1,10 @@
 /** When `connect()` reaches no server, its error gives each address, the reason and advice. */
 import { createServer, type Server, type Socket } from 'node:net'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
-import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
-import { simulateEachTest } from '../../../sim/each-test.js'
-import { freePort } from '../../../support/ports.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
+import { connectTo } from '../../../../src/stores/redis/clients/connect.ts'
+import { simulateEachTest } from '../../../sim/each-test.ts'
+import { freePort } from '../../../support/ports.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
 
 const SHORT_TIMEOUT_MS = 100
 /** Far longer than the test timeout, so a refused login must be reported immediately. */

@@ -4,9 +4,9 @@
  */
 import { createClient as createClient6 } from 'redis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import { nodeRedis5 } from '../../../support/node-redis-5.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import { nodeRedis5 } from '../../../support/node-redis-5.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
 
 const VERSIONS = [
   ['5', nodeRedis5.createClient],

@@ -1,12 +1,12 @@
 /** Opens a client of any library for a URL, as an application does before it passes the client to Holdfast. */
 import type * as Glide from '@valkey/valkey-glide'
 import type * as NodeRedis from 'redis'
-import { parseAddressOf } from '../../../../src/stores/address/address.js'
-import type { Credentials, RedisAddress } from '../../../../src/stores/address/redis.js'
-import { tlsOptions } from '../../../../src/stores/address/tls-options.js'
-import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
-import { openIoredis, type IoredisModule } from '../../../../src/stores/redis/clients/ioredis/connect.js'
-import { ReconnectPace } from '../../../../src/stores/redis/clients/shared/connecting.js'
+import { parseAddressOf } from '../../../../src/stores/address/address.ts'
+import type { Credentials, RedisAddress } from '../../../../src/stores/address/redis.ts'
+import { tlsOptions } from '../../../../src/stores/address/tls-options.ts'
+import { connectTo } from '../../../../src/stores/redis/clients/connect.ts'
+import { openIoredis, type IoredisModule } from '../../../../src/stores/redis/clients/ioredis/connect.ts'
+import { ReconnectPace } from '../../../../src/stores/redis/clients/shared/connecting.ts'
 
 export const GLIDE = '@valkey/valkey-glide'
 const TIMEOUT_MS = 20_000

@@ -1,13 +1,13 @@
 /** Tests the connection state that an adapter reports. Runs for every client library. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import type { ClientAdapter } from '../../../../src/stores/redis/clients/adapter.js'
-import { simulateEachTest } from '../../../sim/each-test.js'
-import { eventually } from '../../../support/eventually.js'
-import { startProxy, type Proxy } from '../../../support/proxy.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { failure, INCR, run } from './calls.js'
-import { open, untilEpoch, type OpenClient, type Variant } from './variants.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import type { ClientAdapter } from '../../../../src/stores/redis/clients/adapter.ts'
+import { simulateEachTest } from '../../../sim/each-test.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startProxy, type Proxy } from '../../../support/proxy.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { failure, INCR, run } from './calls.ts'
+import { open, untilEpoch, type OpenClient, type Variant } from './variants.ts'
 
 const EVENTS = ['ready', 'end', 'close', 'error', 'reconnecting', 'connect', 'message']
 

@@ -2,13 +2,13 @@
 import { mkdirSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
-import { eventually } from '../../../support/eventually.js'
-import { RespConnection } from '../../../support/resp-connection.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { failure, HGET, INCR, delivery, run, script, SET } from './calls.js'
-import { open, type OpenClient, type Variant } from './variants.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { RespConnection } from '../../../support/resp-connection.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { failure, HGET, INCR, delivery, run, script, SET } from './calls.ts'
+import { open, type OpenClient, type Variant } from './variants.ts'
 
 const NOTHING_APPLIED = { outcome: 'not-applied' }
 const UNAVAILABLE = { kind: 'unavailable', ...NOTHING_APPLIED }

@@ -1,12 +1,12 @@
 /** Tests the notifications after a reconnect at which the server refuses one of the channels. */
 import { expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../../../../src/util/clock.js'
-import type { ChannelKind } from '../../../../src/engine/subscriptions/subscriber-adapter.js'
-import { Subscriptions } from '../../../../src/engine/subscriptions/subscriptions.js'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import { eventually } from '../../../support/eventually.js'
-import { startRedis } from '../../../support/server.js'
-import { IOREDIS_6, NODE_REDIS_6, open, VALKEY_GLIDE_2 } from './variants.js'
+import { systemClock } from '../../../../src/util/clock.ts'
+import type { ChannelKind } from '../../../../src/engine/subscriptions/subscriber-adapter.ts'
+import { Subscriptions } from '../../../../src/engine/subscriptions/subscriptions.ts'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startRedis } from '../../../support/server.ts'
+import { IOREDIS_6, NODE_REDIS_6, open, VALKEY_GLIDE_2 } from './variants.ts'
 
 test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
   'when the ACL denies one channel after a reconnect, the listeners of the other channels recover ($name)',

@@ -2,9 +2,9 @@
 import { createClient } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import { startRedis } from '../../../support/server.js'
-import { INCR, run } from './calls.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import { startRedis } from '../../../support/server.ts'
+import { INCR, run } from './calls.ts'
 
 const BATCH_KEYS = Array.from({ length: 64 }, (_, i) => `key${String(i)}`)
 

@@ -1,9 +1,9 @@
 /** An address moves to a primary with more replicas, while an acquire is on its way. */
 import { expect, test } from 'vitest'
-import { startProxy } from '../../../support/proxy.js'
-import { startReplicas } from '../../../support/replicas.js'
-import { startRedis } from '../../../support/server.js'
-import { connectForTest } from './connect-with.js'
+import { startProxy } from '../../../support/proxy.ts'
+import { startReplicas } from '../../../support/replicas.ts'
+import { startRedis } from '../../../support/server.ts'
+import { connectForTest } from './connect-with.ts'
 
 test.each([
   { link: 'silent', replica: 'frozen' },

@@ -1,9 +1,9 @@
 /** The connections that Holdfast copies from an ioredis client log in with its current password. */
 import { Cluster, Redis } from 'ioredis'
 import { expect, onTestFinished, test } from 'vitest'
-import { createHoldfast } from '../../../../src/index.js'
-import { startCluster } from '../../../support/cluster.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
+import { createHoldfast } from '../../../../src/index.ts'
+import { startCluster } from '../../../support/cluster.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
 
 const LOGIN = { username: 'app', password: 'first', keyPrefix: 'app:', lazyConnect: true }
 

@@ -1,14 +1,14 @@
 /** Tests how an adapter runs scripts. Runs for every client library. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
-import { ManualClock } from '../../../../src/util/clock.js'
-import { simulateEachTest } from '../../../sim/each-test.js'
-import { eventually } from '../../../support/eventually.js'
-import { startProxy, type Proxy } from '../../../support/proxy.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { commandCounts, ECHO, failure, INCR, delivery, run, script } from './calls.js'
-import { open, untilEpoch, type OpenClient, type Settings, type Variant } from './variants.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.ts'
+import { ManualClock } from '../../../../src/util/clock.ts'
+import { simulateEachTest } from '../../../sim/each-test.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startProxy, type Proxy } from '../../../support/proxy.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { commandCounts, ECHO, failure, INCR, delivery, run, script } from './calls.ts'
+import { open, untilEpoch, type OpenClient, type Settings, type Variant } from './variants.ts'
 
 export function describeScripts(variant: Variant): void {
   describe(`the ${variant.name} adapter`, () => {

@@ -1,3 +1,3 @@
-import { describeUnreachable, OTHER_CLIENTS } from './unreachable.suite.js'
+import { describeUnreachable, OTHER_CLIENTS } from './unreachable.suite.ts'
 
 describeUnreachable(OTHER_CLIENTS)

@@ -5,9 +5,9 @@
 import { createClient } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { expect, test } from 'vitest'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import { startRedis } from '../../../support/server.js'
-import { failure, INCR, run } from './calls.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import { startRedis } from '../../../support/server.ts'
+import { failure, INCR, run } from './calls.ts'
 
 const COMMANDS = 40
 

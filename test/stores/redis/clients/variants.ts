@@ -2,10 +2,10 @@
 import { Redis as Redis6 } from 'ioredis'
 import { Redis as Redis5 } from 'ioredis5'
 import { createClient as createClient6, type RedisClientOptions } from 'redis'
-import { destroyClient } from '../../../../src/stores/redis/clients/node-redis/client.js'
-import { eventually } from '../../../support/eventually.js'
-import { Decoder, GLIDE_TIMEOUTS, GlideClient, ProtocolVersion } from '../../../support/glide.js'
-import { IS_NODE_REDIS_4, nodeRedis5 } from '../../../support/node-redis-5.js'
+import { destroyClient } from '../../../../src/stores/redis/clients/node-redis/client.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { Decoder, GLIDE_TIMEOUTS, GlideClient, ProtocolVersion } from '../../../support/glide.ts'
+import { IS_NODE_REDIS_4, nodeRedis5 } from '../../../support/node-redis-5.ts'
 
 /** Library-independent client options. */
 export interface Settings {

@@ -4,10 +4,10 @@
  */
 import { createClient } from 'redis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import { nodeRedis5 } from '../../../support/node-redis-5.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { INCR, run } from './calls.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import { nodeRedis5 } from '../../../support/node-redis-5.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { INCR, run } from './calls.ts'
 
 type Client = ReturnType<typeof createClient>
 type Command = readonly [readonly string[], ...unknown[]]

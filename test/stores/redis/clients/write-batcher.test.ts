@@ -3,8 +3,8 @@
  * that tick.
  */
 import { expect, it } from 'vitest'
-import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/client.js'
-import { WriteBatcher } from '../../../../src/stores/redis/clients/ioredis/write-batcher.js'
+import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/client.ts'
+import { WriteBatcher } from '../../../../src/stores/redis/clients/ioredis/write-batcher.ts'
 
 function countingStream() {
   const stream = { corked: 0, cork: () => void (stream.corked += 1), uncork: () => void (stream.corked -= 1) }

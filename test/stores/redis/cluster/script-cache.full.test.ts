@@ -1,10 +1,10 @@
 /** Each node of a cluster has its own script cache. */
 import { expect, onTestFinished, test } from 'vitest'
-import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import { startCluster } from '../../../support/cluster.js'
-import { delivery, failure, INCR } from '../clients/calls.js'
-import { CLUSTER_CLIENTS } from './clients.js'
+import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.ts'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import { startCluster } from '../../../support/cluster.ts'
+import { delivery, failure, INCR } from '../clients/calls.ts'
+import { CLUSTER_CLIENTS } from './clients.ts'
 
 test('a script that an abandoned call found missing is next sent with EVAL only for the same slot', async () => {
   await using cluster = await startCluster({ primaries: 2, replicas: 0 })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { Holdfast } from '../../../../src/index.js'
-import { freePort } from '../../../support/ports.js'
+import { Holdfast } from '../../../../src/index.ts'
+import { freePort } from '../../../support/ports.ts'
 
 test('Holdfast.doctor() connects to an address and returns its report', async () => {
   expect(await Holdfast.doctor('memory:')).toMatchObject({ ok: true, findings: [{ code: 'memory-engine' }] })

@@ -1,8 +1,8 @@
 /** The doctor's pages list exactly the finding codes and options that exist. */
 import { expect, test } from 'vitest'
 import { FINDING_CODES } from 'holdfast'
-import { resolveDoctorOptions } from '../../../../src/doctor/doctor-options.js'
-import { readPage } from '../../../support/manual.js'
+import { resolveDoctorOptions } from '../../../../src/doctor/doctor-options.ts'
+import { readPage } from '../../../support/manual.ts'
 
 test('docs/design/doctor.md lists exactly the finding codes, each with a severity and a description', () => {
   const findings = readPage('docs/design/doctor.md').rows()

@@ -1,6 +1,6 @@
 /** Facts about a healthy server, for testing the doctor's checks. Each test overrides some of them. */
-import type { PrimaryFacts } from '../../../../src/engine/facts.js'
-import { checkPrimary, type RedisCheckOptions } from '../../../../src/doctor/redis/check-primary.js'
+import type { PrimaryFacts } from '../../../../src/engine/facts.ts'
+import { checkPrimary, type RedisCheckOptions } from '../../../../src/doctor/redis/check-primary.ts'
 import type { Finding } from 'holdfast'
 
 /** INFO fields of a durable primary with two replicas in sync. */

@@ -2,13 +2,13 @@
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { DoctorOptions, DoctorReport } from 'holdfast'
-import { OBJECT_KINDS } from '../../../../src/engine/facts.js'
-import { requiredCommands, ACL_REQUIREMENTS } from '../../../../src/stores/redis/doctor/requirements.js'
-import { createsKey, probeCommand } from '../../../../src/stores/redis/doctor/probes.js'
-import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.js'
-import { documentedAclRules } from '../../../support/acl-rules.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { codesIn, findingsWithCode, openInstance, instanceOver } from './fixture.js'
+import { OBJECT_KINDS } from '../../../../src/engine/facts.ts'
+import { requiredCommands, ACL_REQUIREMENTS } from '../../../../src/stores/redis/doctor/requirements.ts'
+import { createsKey, probeCommand } from '../../../../src/stores/redis/doctor/probes.ts'
+import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.ts'
+import { documentedAclRules } from '../../../support/acl-rules.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { codesIn, findingsWithCode, openInstance, instanceOver } from './fixture.ts'
 
 /** Commands that clients send when they connect. */
 const HANDSHAKE_RULES = ['+client', '+hello', '+info']

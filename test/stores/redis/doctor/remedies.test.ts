@@ -4,11 +4,11 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { connect } from 'holdfast'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
-import { eventually } from '../../../support/eventually.js'
-import { startProxy } from '../../../support/proxy.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { IOREDIS_6 } from '../clients/variants.js'
-import { findingsWithCode, instanceOver, openInstance } from './fixture.js'
+import { eventually } from '../../../support/eventually.ts'
+import { startProxy } from '../../../support/proxy.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { IOREDIS_6 } from '../clients/variants.ts'
+import { findingsWithCode, instanceOver, openInstance } from './fixture.ts'
 
 let server: RedisServer
 beforeAll(async () => {

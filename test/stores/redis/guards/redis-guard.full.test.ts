@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { RedisGuard } from '../../../../src/index.js'
+import { RedisGuard } from '../../../../src/index.ts'
 import {
   IOREDIS_5,
   IOREDIS_6,
@@ -8,11 +8,11 @@ import {
   open,
   VALKEY_GLIDE_2,
   type OpenClient,
-} from '../clients/variants.js'
-import { simulateEachTest } from '../../../sim/each-test.js'
-import { eventually } from '../../../support/eventually.js'
-import { raw, type Raw } from '../../../support/raw.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
+} from '../clients/variants.ts'
+import { simulateEachTest } from '../../../sim/each-test.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { raw, type Raw } from '../../../support/raw.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
 
 const VARIANTS = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
 

@@ -2,12 +2,12 @@
 import { runInNewContext } from 'node:vm'
 import { Redis } from 'ioredis'
 import { expect, onTestFinished, test } from 'vitest'
-import { createHoldfast, RedisGuard, type GuardedValue } from '../../../../src/index.js'
-import { startCluster } from '../../../support/cluster.js'
-import { readPage } from '../../../support/manual.js'
-import { startProxy } from '../../../support/proxy.js'
-import { startRedis } from '../../../support/server.js'
-import { CLUSTER_CLIENTS } from '../cluster/clients.js'
+import { createHoldfast, RedisGuard, type GuardedValue } from '../../../../src/index.ts'
+import { startCluster } from '../../../support/cluster.ts'
+import { readPage } from '../../../support/manual.ts'
+import { startProxy } from '../../../support/proxy.ts'
+import { startRedis } from '../../../support/server.ts'
+import { CLUSTER_CLIENTS } from '../cluster/clients.ts'
 
 const STALE = { code: 'HOLDFAST_STALE_TOKEN' }
 const UNKNOWN = { code: 'HOLDFAST_UNAVAILABLE', outcome: 'unknown' }

@@ -1,8 +1,8 @@
 import { Redis } from 'ioredis'
 import { expect, onTestFinished, test } from 'vitest'
-import { RedisGuard } from '../../../../src/index.js'
-import { eventually } from '../../../support/eventually.js'
-import { startRedis } from '../../../support/server.js'
+import { RedisGuard } from '../../../../src/index.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startRedis } from '../../../support/server.ts'
 
 test('RedisGuard says why its client cannot run commands, and what to do', async () => {
   await using server = await startRedis()

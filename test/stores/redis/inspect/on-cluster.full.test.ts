@@ -1,9 +1,9 @@
 /** `holdfast.locks()` on a cluster, where every primary has locks but only one has the holder's presence record. */
 import type { LockInUse } from 'holdfast'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
-import { CLUSTER_CLIENTS, connectToCluster } from '../cluster/clients.js'
-import { startCluster, type TestCluster } from '../../../support/cluster.js'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.ts'
+import { CLUSTER_CLIENTS, connectToCluster } from '../cluster/clients.ts'
+import { startCluster, type TestCluster } from '../../../support/cluster.ts'
 
 let cluster: TestCluster
 beforeAll(async () => {

@@ -1,8 +1,8 @@
 import { connect } from 'holdfast'
 import { expect, test } from 'vitest'
-import { eventually } from '../../../support/eventually.js'
-import { startProxy } from '../../../support/proxy.js'
-import { startRedis } from '../../../support/server.js'
+import { eventually } from '../../../support/eventually.ts'
+import { startProxy } from '../../../support/proxy.ts'
+import { startRedis } from '../../../support/server.ts'
 
 /** The allowance for drift, 1 % of this, is less than the delay of the replies. */
 const OPTIONS = { leaseTime: 20_000 } as const

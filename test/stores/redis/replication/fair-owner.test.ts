@@ -1,8 +1,8 @@
 import type { HoldfastOptions, Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.js'
-import { eventually } from '../../../support/eventually.js'
-import { connectInstance, startReplicated, type ConnectedInstance, type Replicated } from './fixture.js'
+import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { connectInstance, startReplicated, type ConnectedInstance, type Replicated } from './fixture.ts'
 
 const NAME = 'line'
 const QUEUE = `redisson_lock_queue:{${NAME}}`

@@ -1,7 +1,7 @@
 /** A token that no replica has received would be issued again after a failover. */
 import { expect, test } from 'vitest'
-import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
-import { connectInstance, commandCount, startReplicated } from './fixture.js'
+import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.ts'
+import { connectInstance, commandCount, startReplicated } from './fixture.ts'
 
 test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
   'with $name and `renewals: false`, a nested acquire waits for replicas only if it is issued a fencing token',

@@ -2,13 +2,13 @@
 import type { Holdfast } from 'holdfast'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { VALKEY_GLIDE_2, IOREDIS_6, NODE_REDIS_6 } from '../clients/variants.js'
-import { openInstance } from '../doctor/fixture.js'
-import { eventually } from '../../../support/eventually.js'
-import { startProxy } from '../../../support/proxy.js'
-import { waitForReplicas, writeThrough } from '../../../support/replicas.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { commandCount } from './fixture.js'
+import { VALKEY_GLIDE_2, IOREDIS_6, NODE_REDIS_6 } from '../clients/variants.ts'
+import { openInstance } from '../doctor/fixture.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startProxy } from '../../../support/proxy.ts'
+import { waitForReplicas, writeThrough } from '../../../support/replicas.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { commandCount } from './fixture.ts'
 
 const TIMEOUT_MS = 60_000
 /** The replica count is cached for one second. */

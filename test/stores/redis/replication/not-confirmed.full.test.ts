@@ -1,14 +1,14 @@
 /** If a primary is demoted while a grant waits for its replica, the reply to WAIT is not a confirmation. */
 import { expect, test } from 'vitest'
 import type { ReplicationOptions } from 'holdfast'
-import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2, type Variant } from '../clients/variants.js'
-import { openInstance } from '../doctor/fixture.js'
-import { eventually } from '../../../support/eventually.js'
-import { startProxy, type Proxy } from '../../../support/proxy.js'
-import type { Request } from '../../../support/proxy-rules.js'
-import { waitForReplicas, startReplicas } from '../../../support/replicas.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { commandCount } from './fixture.js'
+import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2, type Variant } from '../clients/variants.ts'
+import { openInstance } from '../doctor/fixture.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startProxy, type Proxy } from '../../../support/proxy.ts'
+import type { Request } from '../../../support/proxy-rules.ts'
+import { waitForReplicas, startReplicas } from '../../../support/replicas.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { commandCount } from './fixture.ts'
 
 /** Long enough for a busy machine to demote the primary while WAIT is pending. */
 const LONG_TIMEOUT = { commandTimeout: 25_000 } as const

@@ -1,17 +1,17 @@
 /** Since Redis 7.2, WAIT covers only the writes of its own connection, so a script that replicas confirm must write again. */
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { newDelivery } from '../../../../src/engine/engine.js'
-import type { Operation } from '../../../../src/engine/operations.js'
-import { connect, type Holdfast } from '../../../../src/index.js'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import { RedisEngine } from '../../../../src/stores/redis/engine.js'
-import { needOf, NEEDS, type Need } from '../../../../src/stores/redis/needs.js'
-import { systemClock } from '../../../../src/util/clock.js'
+import { newDelivery } from '../../../../src/engine/engine.ts'
+import type { Operation } from '../../../../src/engine/operations.ts'
+import { connect, type Holdfast } from '../../../../src/index.ts'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import { RedisEngine } from '../../../../src/stores/redis/engine.ts'
+import { needOf, NEEDS, type Need } from '../../../../src/stores/redis/needs.ts'
+import { systemClock } from '../../../../src/util/clock.ts'
 import { ensureServer } from '../../../../tools/servers/redis-versions.mjs'
-import { CLIENTS } from '../../../contract/clients.js'
-import { CALLS } from '../../../support/calls.js'
-import { eventually } from '../../../support/eventually.js'
-import { startReplicas } from '../../../support/replicas.js'
+import { CLIENTS } from '../../../contract/clients.ts'
+import { CALLS } from '../../../support/calls.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startReplicas } from '../../../support/replicas.ts'
 
 const UNCONFIRMED: readonly Need[] = ['check', 'release', 'nothing']
 const LEASED = { leaseTime: 600_000 }

@@ -1,8 +1,8 @@
 import { Redis } from 'ioredis'
 import { createSentinel } from 'redis'
 import { expect, test } from 'vitest'
-import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
-import { SentinelLink } from '../../../../src/stores/redis/replication/witnesses/sentinel-link.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
+import { SentinelLink } from '../../../../src/stores/redis/replication/witnesses/sentinel-link.ts'
 
 const nodes = [{ host: '127.0.0.1', port: 1 }]
 const map = { 'peer.test:26379': { host: '127.0.0.1', port: 2 } }

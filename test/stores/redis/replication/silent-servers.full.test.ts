@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { connect, type Holdfast } from 'holdfast'
 import { expect, onTestFinished, test } from 'vitest'
-import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
-import { parseClusterNodes } from '../../../../src/stores/redis/replication/witnesses/cluster.js'
-import { startCluster } from '../../../support/cluster.js'
-import { eventually } from '../../../support/eventually.js'
-import { startReplicas } from '../../../support/replicas.js'
-import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { codesIn, findingsWithCode } from '../doctor/fixture.js'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.ts'
+import { parseClusterNodes } from '../../../../src/stores/redis/replication/witnesses/cluster.ts'
+import { startCluster } from '../../../support/cluster.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startReplicas } from '../../../support/replicas.ts'
+import { PRIMARY_NAME, startSentinelGroup } from '../../../support/sentinel.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { codesIn, findingsWithCode } from '../doctor/fixture.ts'
 
 const SLOW = { timeout: 120_000 }
 const addressOf = ({ port }: RedisServer): string => `127.0.0.1:${String(port)}`

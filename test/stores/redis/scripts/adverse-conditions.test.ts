@@ -3,10 +3,10 @@
  * maximum TTL.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { raw, type Raw } from '../../../support/raw.js'
-import { evaluate, hash, ScriptFixture, text, type Step } from './fixture.js'
+import type { ScriptDefinition } from '../../../../src/stores/redis/script.ts'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import { raw, type Raw } from '../../../support/raw.ts'
+import { evaluate, hash, ScriptFixture, text, type Step } from './fixture.ts'
 import {
   TOMBSTONE_KEY,
   LOCK as lock,
@@ -17,7 +17,7 @@ import {
   tombstoneEntry,
   locks,
   mutexes,
-} from './arguments.js'
+} from './arguments.ts'
 
 let fixture: ScriptFixture
 

@@ -9,9 +9,9 @@ import type {
   MutexAcquireArgs,
   MutexForceArgs,
   MutexReleaseArgs,
-} from '../../../../src/stores/redis/scripts.js'
-import type { Message } from '../../../support/raw.js'
-import { text, type Entry } from './fixture.js'
+} from '../../../../src/stores/redis/scripts.ts'
+import type { Message } from '../../../support/raw.ts'
+import { text, type Entry } from './fixture.ts'
 
 export const OWNER = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:57'
 export const OTHER = '1c6e9b0a-0d7c-4f55-8a56-0f6c1f1f2f3f:4503599627370497'

@@ -1,8 +1,8 @@
 /** Duplicate and late script calls. Clients resend commands, and an old connection can deliver after a new one. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
-import { hash, ScriptFixture, text, type Step } from './fixture.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import type { ScriptDefinition } from '../../../../src/stores/redis/script.ts'
+import { hash, ScriptFixture, text, type Step } from './fixture.ts'
 import {
   TOMBSTONE_KEY,
   LOCK as lock,
@@ -14,7 +14,7 @@ import {
   locks,
   mutexes,
   unlocked,
-} from './arguments.js'
+} from './arguments.ts'
 
 let fixture: ScriptFixture
 

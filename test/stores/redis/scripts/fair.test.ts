@@ -1,10 +1,10 @@
 /** The hash, queue, deadlines and messages that each fair lock script leaves. The tests control the client clock. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { PeerFairLock } from '../../../compat/imitation/fair-lock.js'
-import { evaluate, hash, ScriptFixture, text, type Entry, type Step } from './fixture.js'
-import { A, B, C, channel, CLIENT, D, deadlines, E, lock, queue, START } from './fair-names.js'
-import { remainderOf } from '../../../support/ttl.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import { PeerFairLock } from '../../../compat/imitation/fair-lock.ts'
+import { evaluate, hash, ScriptFixture, text, type Entry, type Step } from './fixture.ts'
+import { A, B, C, channel, CLIENT, D, deadlines, E, lock, queue, START } from './fair-names.ts'
+import { remainderOf } from '../../../support/ttl.ts'
 
 let fixture: ScriptFixture
 let startedAtMs: number

@@ -1,9 +1,9 @@
 /** The state that the fenced lock's own scripts leave. Its other operations use the plain lock's scripts. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { raw } from '../../../support/raw.js'
-import { evaluate, hash, ScriptFixture, text, type Step } from './fixture.js'
-import { TOMBSTONE_KEY, LOCK as lock, OTHER, OWNER, tombstoneEntry, locks, unlocked } from './arguments.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import { raw } from '../../../support/raw.ts'
+import { evaluate, hash, ScriptFixture, text, type Step } from './fixture.ts'
+import { TOMBSTONE_KEY, LOCK as lock, OTHER, OWNER, tombstoneEntry, locks, unlocked } from './arguments.ts'
 
 const TOKEN = 'redisson_lock_token:{orders:42}'
 const HIGHEST = '9007199254740991'

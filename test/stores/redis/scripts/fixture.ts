@@ -1,11 +1,11 @@
 /** A Redis server that runs one script at a time and records the keys, TTLs and messages after each run. */
 import { expect } from 'vitest'
-import type { RawReply } from '../../../../src/stores/redis/clients/adapter.js'
-import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
-import { raw, type Message, type Messages, type Raw } from '../../../support/raw.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import type { Value } from '../../../support/resp.js'
-import { ttlSetDuring, type Span } from '../../../support/ttl.js'
+import type { RawReply } from '../../../../src/stores/redis/clients/adapter.ts'
+import type { ScriptDefinition } from '../../../../src/stores/redis/script.ts'
+import { raw, type Message, type Messages, type Raw } from '../../../support/raw.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import type { Value } from '../../../support/resp.ts'
+import { ttlSetDuring, type Span } from '../../../support/ttl.ts'
 
 /** A key's TTL in milliseconds, measured from the run that set it. */
 export type Ttl = number | 'none'

@@ -1,11 +1,11 @@
 /** The keys and messages that each count-down latch script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
-import { hash, Recorder, text, type Step } from '../../../compat/imitation/snapshot.js'
-import { raw, type Raw } from '../../../support/raw.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { evaluate } from './fixture.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import type { ScriptDefinition } from '../../../../src/stores/redis/script.ts'
+import { hash, Recorder, text, type Step } from '../../../compat/imitation/snapshot.ts'
+import { raw, type Raw } from '../../../support/raw.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { evaluate } from './fixture.ts'
 
 const LATCH = 'arrivals'
 const CHANNEL = 'redisson_countdownlatch__channel__{arrivals}'

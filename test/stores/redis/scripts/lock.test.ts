@@ -1,8 +1,8 @@
 /** The keys, TTLs and messages that each lock script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, ScriptFixture, text } from './fixture.js'
-import { TOMBSTONE_KEY, LOCK as lock, OTHER, OWNER, tombstoneEntry, locks, unlocked } from './arguments.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import { hash, ScriptFixture, text } from './fixture.ts'
+import { TOMBSTONE_KEY, LOCK as lock, OTHER, OWNER, tombstoneEntry, locks, unlocked } from './arguments.ts'
 
 let fixture: ScriptFixture
 

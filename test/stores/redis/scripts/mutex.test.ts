@@ -1,7 +1,7 @@
 /** The keys, TTLs and messages that each mutex script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, ScriptFixture, text } from './fixture.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import { hash, ScriptFixture, text } from './fixture.ts'
 import {
   MUTEX as mutex,
   MUTEX_TOMBSTONE_KEY,
@@ -10,7 +10,7 @@ import {
   tombstoneEntry,
   mutexUnlocked,
   mutexes,
-} from './arguments.js'
+} from './arguments.ts'
 
 let fixture: ScriptFixture
 

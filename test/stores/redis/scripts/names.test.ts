@@ -6,11 +6,11 @@ import {
   lockTombstoneKey,
   mutexChannel,
   mutexTombstoneKey,
-} from '../../../../src/stores/redis/names.js'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { PeerLock } from '../../../compat/imitation/lock.js'
-import { hash, ScriptFixture, text } from './fixture.js'
-import { OTHER, OWNER, UNRESERVED } from './arguments.js'
+} from '../../../../src/stores/redis/names.ts'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import { PeerLock } from '../../../compat/imitation/lock.ts'
+import { hash, ScriptFixture, text } from './fixture.ts'
+import { OTHER, OWNER, UNRESERVED } from './arguments.ts'
 
 let fixture: ScriptFixture
 

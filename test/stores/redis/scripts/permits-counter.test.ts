@@ -1,6 +1,6 @@
 /** The scripts that set and change a permit semaphore's counter, up to the largest safe integers. */
 import { describe, expect, test } from 'vitest'
-import { text } from '../../../compat/imitation/snapshot.js'
+import { text } from '../../../compat/imitation/snapshot.ts'
 import {
   setUpPermitServer,
   A,
@@ -23,7 +23,7 @@ import {
   set,
   published,
   trySet,
-} from './permits-fixture.js'
+} from './permits-fixture.ts'
 
 setUpPermitServer()
 

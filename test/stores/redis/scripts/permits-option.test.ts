@@ -1,6 +1,6 @@
 /** The key that records a semaphore's `permits` option. The property tests compare its content with the model. */
 import { expect, test } from 'vitest'
-import { connect } from '../../../../src/index.js'
+import { connect } from '../../../../src/index.ts'
 import {
   A,
   acquire,
@@ -13,7 +13,7 @@ import {
   server,
   set,
   setUpPermitServer,
-} from './permits-fixture.js'
+} from './permits-fixture.ts'
 
 setUpPermitServer()
 

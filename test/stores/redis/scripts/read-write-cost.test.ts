@@ -1,11 +1,11 @@
 /** A reader's cost, counted in the commands that its scripts run, does not grow with the number of readers. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
-import { raw, type Raw } from '../../../support/raw.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { evaluate } from './fixture.js'
-import { UNRESERVED } from './arguments.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import type { ScriptDefinition } from '../../../../src/stores/redis/script.ts'
+import { raw, type Raw } from '../../../support/raw.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { evaluate } from './fixture.ts'
+import { UNRESERVED } from './arguments.ts'
 
 const lock = 'catalogue'
 const publishArgs = { channel: 'redisson_rwlock:{catalogue}', publish: 'PUBLISH' }

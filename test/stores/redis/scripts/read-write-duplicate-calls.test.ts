@@ -1,8 +1,8 @@
 /** Duplicate and late calls of the read/write lock scripts. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, ScriptFixture, text } from './fixture.js'
-import { OTHER, OWNER, UNRESERVED } from './arguments.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import { hash, ScriptFixture, text } from './fixture.ts'
+import { OTHER, OWNER, UNRESERVED } from './arguments.ts'
 
 const lock = 'orders:42'
 const publishArgs = { channel: 'redisson_rwlock:{orders:42}', publish: 'PUBLISH' }

@@ -1,8 +1,8 @@
 /** The keys, TTLs and messages that each read/write lock script leaves, for every declared outcome. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, ScriptFixture, text, type Entry } from './fixture.js'
-import { OTHER, OWNER, UNRESERVED } from './arguments.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import { hash, ScriptFixture, text, type Entry } from './fixture.ts'
+import { OTHER, OWNER, UNRESERVED } from './arguments.ts'
 
 const lock = 'orders:42'
 const channel = 'redisson_rwlock:{orders:42}'

@@ -1,10 +1,10 @@
 /** Holdfast's scripts and a simulated Redisson client share one lock. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { eventually } from '../../../support/eventually.js'
-import { remainderOf } from '../../../support/ttl.js'
-import { PeerLock } from '../../../compat/imitation/lock.js'
-import { hash, ScriptFixture, text } from './fixture.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { remainderOf } from '../../../support/ttl.ts'
+import { PeerLock } from '../../../compat/imitation/lock.ts'
+import { hash, ScriptFixture, text } from './fixture.ts'
 import {
   TOMBSTONE_KEY,
   LOCK as lock,
@@ -14,7 +14,7 @@ import {
   tombstoneEntry,
   locks,
   unlocked,
-} from './arguments.js'
+} from './arguments.ts'
 
 let fixture: ScriptFixture
 let peer: PeerLock

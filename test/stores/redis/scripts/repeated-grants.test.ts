@@ -1,9 +1,9 @@
 /** Since Redis 7.2, WAIT covers only the writes of its own connection, so a grant that is resent must write again. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { connect, type Holdfast } from '../../../../src/index.js'
-import { startProxy } from '../../../support/proxy.js'
-import { raw } from '../../../support/raw.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
+import { connect, type Holdfast } from '../../../../src/index.ts'
+import { startProxy } from '../../../support/proxy.ts'
+import { raw } from '../../../support/raw.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
 
 /** The two copies must run in the same millisecond, which nearly every round achieves. */
 const ROUNDS = 10

@@ -3,13 +3,13 @@
  * empty pages.
  */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
-import { eventually } from '../../../support/eventually.js'
-import { raw, type Raw } from '../../../support/raw.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { evaluate } from './fixture.js'
-import { LOCK, locks, OWNER, UNRESERVED } from './arguments.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import type { ScriptDefinition } from '../../../../src/stores/redis/script.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { raw, type Raw } from '../../../support/raw.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { evaluate } from './fixture.ts'
+import { LOCK, locks, OWNER, UNRESERVED } from './arguments.ts'
 
 const HOLDERS = Array.from({ length: 4_000 }, (_, i) => `9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:${i + 1}`)
 /** Keeps the background save running until all holders are deleted. FLUSHALL aborts it. */

@@ -1,8 +1,8 @@
 /** The state that the spin lock scripts leave: the same as for a plain lock, but without messages. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../../../src/stores/redis/scripts.js'
-import { hash, ScriptFixture } from './fixture.js'
-import { TOMBSTONE_KEY, LOCK as lock, OTHER, OWNER, tombstoneEntry, locks } from './arguments.js'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import { hash, ScriptFixture } from './fixture.ts'
+import { TOMBSTONE_KEY, LOCK as lock, OTHER, OWNER, tombstoneEntry, locks } from './arguments.ts'
 
 let fixture: ScriptFixture
 

@@ -6,8 +6,8 @@ import {
   watchWriteCheckpoints,
   watchReadCheckpoints,
   watchScan,
-} from '../../../../src/stores/redis/scripts.js'
-import { ScriptFixture } from './fixture.js'
+} from '../../../../src/stores/redis/scripts.ts'
+import { ScriptFixture } from './fixture.ts'
 
 const BUDGET_BYTES = 262_144
 let fixture: ScriptFixture

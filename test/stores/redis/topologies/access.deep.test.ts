@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
-import { makeCertificates, type Access } from '../../../support/access.js'
-import { startCluster } from '../../../support/cluster.js'
-import { RespConnection } from '../../../support/resp-connection.js'
-import { startSentinelGroup } from '../../../support/sentinel.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { IS_MATRIX_RUN } from '../../../support/matrix.js'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.ts'
+import { makeCertificates, type Access } from '../../../support/access.ts'
+import { startCluster } from '../../../support/cluster.ts'
+import { RespConnection } from '../../../support/resp-connection.ts'
+import { startSentinelGroup } from '../../../support/sentinel.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { IS_MATRIX_RUN } from '../../../support/matrix.ts'
 
 const TIMEOUT_MS = 120_000
 let access: Access & { readonly password: string }

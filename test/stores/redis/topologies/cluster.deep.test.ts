@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
-import { startCluster, type TestCluster } from '../../../support/cluster.js'
-import { writeThrough } from '../../../support/replicas.js'
-import { inMatrixRun, IS_MATRIX_RUN } from '../../../support/matrix.js'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.ts'
+import { startCluster, type TestCluster } from '../../../support/cluster.ts'
+import { writeThrough } from '../../../support/replicas.ts'
+import { inMatrixRun, IS_MATRIX_RUN } from '../../../support/matrix.ts'
 
 const TIMEOUT_MS = 120_000
 const SLOT = slotOf('a')

@@ -3,9 +3,9 @@ import { once } from 'node:events'
 import { createConnection, createServer, type AddressInfo } from 'node:net'
 import { connect, type Holdfast, type HoldfastOptions } from 'holdfast'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { eventually } from '../../../support/eventually.js'
-import { startRedis, type RedisServer } from '../../../support/server.js'
-import { collectWarnings } from '../../sql/warnings.js'
+import { eventually } from '../../../support/eventually.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { collectWarnings } from '../../sql/warnings.ts'
 
 type Rewrite = (replies: string) => string
 

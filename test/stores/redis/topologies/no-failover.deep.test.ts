@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
-import { startCluster } from '../../../support/cluster.js'
-import { startSentinelGroup } from '../../../support/sentinel.js'
-import type { RedisServer } from '../../../support/server.js'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.ts'
+import { startCluster } from '../../../support/cluster.ts'
+import { startSentinelGroup } from '../../../support/sentinel.ts'
+import type { RedisServer } from '../../../support/server.ts'
 
 const TIMEOUT_MS = 120_000
 /** Long enough to trigger a failover without `noFailover`. */

@@ -1,11 +1,11 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import { startMasters } from '../../../support/masters.js'
+import { startMasters } from '../../../support/masters.ts'
 import {
   startReplicas,
   writeThrough,
   type Replicas,
   type ReplicasOptions,
-} from '../../../support/replicas.js'
+} from '../../../support/replicas.ts'
 
 const clean: AsyncDisposable[] = []
 afterEach(async () => {

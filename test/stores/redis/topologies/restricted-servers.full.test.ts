@@ -1,9 +1,9 @@
 /** Servers that lack a command, or enforce hash slots behind a single address. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { openFixture, type RedisFixture } from '../../../faults/support/fixture.js'
-import { HoldfastGroup } from '../../../faults/support/clients.js'
-import { startCluster } from '../../../support/cluster.js'
-import { eventually } from '../../../support/eventually.js'
+import { openFixture, type RedisFixture } from '../../../faults/support/fixture.ts'
+import { HoldfastGroup } from '../../../faults/support/clients.ts'
+import { startCluster } from '../../../support/cluster.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 const LIBRARIES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const
 

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { writeThrough } from '../../../support/replicas.js'
-import { startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.js'
-import { IS_MATRIX_RUN } from '../../../support/matrix.js'
+import { writeThrough } from '../../../support/replicas.ts'
+import { startSentinelGroup, type SentinelGroup } from '../../../support/sentinel.ts'
+import { IS_MATRIX_RUN } from '../../../support/matrix.ts'
 
 const TIMEOUT_MS = 120_000
 

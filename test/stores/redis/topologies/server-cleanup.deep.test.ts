@@ -4,8 +4,8 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { ensureRedisServer } from '../../../../tools/servers/redis-server.mjs'
-import { eventually } from '../../../support/eventually.js'
-import { TS_LOADER } from '../../../support/ts-loader.js'
+import { eventually } from '../../../support/eventually.ts'
+import { TS_LOADER } from '../../../support/ts-loader.ts'
 
 const PROGRAM = fileURLToPath(new URL('server-cleanup.program.ts', import.meta.url))
 

@@ -1,5 +1,5 @@
 /** Starts servers, prints their pids, and runs until it is killed. */
-import { startRedis } from '../../../support/server.js'
+import { startRedis } from '../../../support/server.ts'
 
 const servers = await Promise.all([startRedis(), startRedis(), startRedis({ sentinel: [] })])
 servers[1].pause()

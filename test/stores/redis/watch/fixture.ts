@@ -3,9 +3,9 @@
  * events.
  */
 import { expect } from 'vitest'
-import type { Change, Holdfast, Watch, WatchKeys, WatchOptions } from '../../../../src/index.js'
-import { openFixture, type RedisFixture } from '../../../faults/support/fixture.js'
-import { eventually } from '../../../support/eventually.js'
+import type { Change, Holdfast, Watch, WatchKeys, WatchOptions } from '../../../../src/index.ts'
+import { openFixture, type RedisFixture } from '../../../faults/support/fixture.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 /** An interval long enough that no poll runs during a test. */
 export const HOUR_MS = 3_600_000

@@ -1,7 +1,7 @@
 /** How a watch reports large values and streams. */
 import { expect, test } from 'vitest'
-import { eventually } from '../../../support/eventually.js'
-import { HOUR_MS, readyWatch, openWatchServer } from './fixture.js'
+import { eventually } from '../../../support/eventually.ts'
+import { HOUR_MS, readyWatch, openWatchServer } from './fixture.ts'
 
 const BIG = 'x'.repeat(10_000)
 

@@ -1,10 +1,10 @@
 /** Watches during connection failures, server restarts and configuration changes. */
 import { Redis } from 'ioredis'
 import { describe, expect, test } from 'vitest'
-import type { RedisFixture } from '../../../faults/support/fixture.js'
-import { simulateEachTest } from '../../../sim/each-test.js'
-import { eventually } from '../../../support/eventually.js'
-import { startWatch, HOUR_MS, untilMode, readyWatch, openWatchServer } from './fixture.js'
+import type { RedisFixture } from '../../../faults/support/fixture.ts'
+import { simulateEachTest } from '../../../sim/each-test.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startWatch, HOUR_MS, untilMode, readyWatch, openWatchServer } from './fixture.ts'
 
 simulateEachTest()
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { connect } from '../../../../src/index.js'
-import { doctorOn } from '../doctor.suite.js'
-import { PASSWORD, USER } from '../../../support/databases/access.js'
-import { startMariadb } from '../../../support/databases/mysql.js'
+import { connect } from '../../../../src/index.ts'
+import { doctorOn } from '../doctor.suite.ts'
+import { PASSWORD, USER } from '../../../support/databases/access.ts'
+import { startMariadb } from '../../../support/databases/mysql.ts'
 
 doctorOn({
   start: startMariadb,

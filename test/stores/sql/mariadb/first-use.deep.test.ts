@@ -1,10 +1,10 @@
-import { firstConnectionSuite } from '../../../contract/first-connection.suite.js'
-import { firstUseSuite } from '../../../contract/first-use.suite.js'
-import { startForSuite } from '../../../contract/servers.js'
-import { POOLS } from '../../../contract/sql-contracts.js'
-import { sqlEnvironment } from '../../../contract/sql-environment.js'
-import { PASSWORD } from '../../../support/databases/access.js'
-import { startMariadb } from '../../../support/databases/mysql.js'
+import { firstConnectionSuite } from '../../../contract/first-connection.suite.ts'
+import { firstUseSuite } from '../../../contract/first-use.suite.ts'
+import { startForSuite } from '../../../contract/servers.ts'
+import { POOLS } from '../../../contract/sql-contracts.ts'
+import { sqlEnvironment } from '../../../contract/sql-environment.ts'
+import { PASSWORD } from '../../../support/databases/access.ts'
+import { startMariadb } from '../../../support/databases/mysql.ts'
 
 const server = startForSuite(() => startMariadb({ fast: true }))
 

@@ -1,7 +1,7 @@
-import { startForSuite } from '../../../contract/servers.js'
-import { MYSQL_CLIENTS } from '../../../support/databases/clients.js'
-import { startMariadb } from '../../../support/databases/mysql.js'
-import { refusalsSuite } from '../refusals.suite.js'
+import { startForSuite } from '../../../contract/servers.ts'
+import { MYSQL_CLIENTS } from '../../../support/databases/clients.ts'
+import { startMariadb } from '../../../support/databases/mysql.ts'
+import { refusalsSuite } from '../refusals.suite.ts'
 
 const server = startForSuite(() => startMariadb({ fast: true }))
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { MARIADB, openFixture } from '../../../faults/databases/fixture.js'
+import { MARIADB, openFixture } from '../../../faults/databases/fixture.ts'
 
 test('with a statement-based binary log, each new name that two processes ask for is granted once', async () => {
   const settings = { log_bin: 'binlog', binlog_format: 'STATEMENT' }

@@ -1,6 +1,6 @@
-import { doctorOn } from '../doctor.suite.js'
-import { PASSWORD, USER } from '../../../support/databases/access.js'
-import { startMysql } from '../../../support/databases/mysql.js'
+import { doctorOn } from '../doctor.suite.ts'
+import { PASSWORD, USER } from '../../../support/databases/access.ts'
+import { startMysql } from '../../../support/databases/mysql.ts'
 
 doctorOn({
   start: startMysql,

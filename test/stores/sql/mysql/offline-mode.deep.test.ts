@@ -1,10 +1,10 @@
 import { test } from 'vitest'
-import { connect } from '../../../../src/index.js'
-import { expectToOutlast, PATIENT } from '../../../contract/refusals.js'
-import { PASSWORD, USER } from '../../../support/databases/access.js'
-import { MYSQL_CLIENTS } from '../../../support/databases/clients.js'
-import { startMysql } from '../../../support/databases/mysql.js'
-import { withPublicKeyRetrieval } from '../mysql-connections.js'
+import { connect } from '../../../../src/index.ts'
+import { expectToOutlast, PATIENT } from '../../../contract/refusals.ts'
+import { PASSWORD, USER } from '../../../support/databases/access.ts'
+import { MYSQL_CLIENTS } from '../../../support/databases/clients.ts'
+import { startMysql } from '../../../support/databases/mysql.ts'
+import { withPublicKeyRetrieval } from '../mysql-connections.ts'
 
 test('offline mode is an outage, and not a refused login', async () => {
   await using server = await startMysql({ fast: true })

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { connect } from '../../../../src/index.js'
-import { replicationFaults } from '../../../faults/databases/replication.suite.js'
-import { MYSQL } from '../../../faults/databases/fixture.js'
-import { MYSQL_CLIENTS } from '../../../support/databases/clients.js'
-import { semiSynchronous } from '../../../support/databases/mysql-replication.js'
-import { startMysql } from '../../../support/databases/mysql.js'
+import { connect } from '../../../../src/index.ts'
+import { replicationFaults } from '../../../faults/databases/replication.suite.ts'
+import { MYSQL } from '../../../faults/databases/fixture.ts'
+import { MYSQL_CLIENTS } from '../../../support/databases/clients.ts'
+import { semiSynchronous } from '../../../support/databases/mysql-replication.ts'
+import { startMysql } from '../../../support/databases/mysql.ts'
 
 for (const waitPoint of ['AFTER_COMMIT', 'AFTER_SYNC'] as const)
   replicationFaults({

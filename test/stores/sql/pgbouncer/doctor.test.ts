@@ -1,9 +1,9 @@
 import pg from 'pg'
 import { expect, test } from 'vitest'
-import { POOLS } from '../../../contract/sql-contracts.js'
-import { runDoctor, findingCodes, findingText, HEALTHY_FINDINGS } from '../doctor.js'
-import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
+import { POOLS } from '../../../contract/sql-contracts.ts'
+import { runDoctor, findingCodes, findingText, HEALTHY_FINDINGS } from '../doctor.ts'
+import { startPgbouncer } from '../../../support/databases/pgbouncer.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
 
 test('the doctor warns that PgBouncer drops notifications, unless the `subscriber` option connects directly to PostgreSQL', async () => {
   await using server = await startPostgres()

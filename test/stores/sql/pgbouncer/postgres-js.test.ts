@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
-import type { DatabaseServer } from '../../../support/databases/server.js'
-import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
-import { driverAt } from '../sessions.suite.js'
+import { startPgbouncer } from '../../../support/databases/pgbouncer.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
+import type { DatabaseServer } from '../../../support/databases/server.ts'
+import { startTcpProxy } from '../../../support/databases/tcp-proxy.ts'
+import { driverAt } from '../sessions.suite.ts'
 
 let server: DatabaseServer
 let pooler: DatabaseServer

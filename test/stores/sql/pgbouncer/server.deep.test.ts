@@ -1,10 +1,10 @@
 import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
-import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
-import { describeServer } from '../../../support/databases/server.suite.js'
-import type { DatabaseServer } from '../../../support/databases/server.js'
+import { POSTGRES_CLIENTS } from '../../../support/databases/clients.ts'
+import { startPgbouncer } from '../../../support/databases/pgbouncer.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
+import { describeServer } from '../../../support/databases/server.suite.ts'
+import type { DatabaseServer } from '../../../support/databases/server.ts'
 
 let server: DatabaseServer
 

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { LIBRARIES, POSTGRES_DEFAULTS, postgresSessionTests } from '../postgres-sessions.js'
-import { driverAt, holdfastOver } from '../sessions.suite.js'
-import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
-import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
-import type { DatabaseServer } from '../../../support/databases/server.js'
+import { LIBRARIES, POSTGRES_DEFAULTS, postgresSessionTests } from '../postgres-sessions.ts'
+import { driverAt, holdfastOver } from '../sessions.suite.ts'
+import { POSTGRES_CLIENTS } from '../../../support/databases/clients.ts'
+import { startPgbouncer } from '../../../support/databases/pgbouncer.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
+import type { DatabaseServer } from '../../../support/databases/server.ts'
 
 let server: DatabaseServer
 let pooler: DatabaseServer

@@ -1,12 +1,12 @@
 /** PgBouncer announces the parameters of its first login to every client, even after the server's role has changed. */
 import postgres from 'postgres'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { postgresDriverOf } from '../../../../src/stores/sql/clients/postgres-js.js'
-import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
-import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
-import { postgresReplication } from '../../../support/databases/postgres-replication.js'
-import { ReplicatedDatabase } from '../../../support/databases/replicated.js'
-import type { DatabaseServer } from '../../../support/databases/server.js'
+import { postgresDriverOf } from '../../../../src/stores/sql/clients/postgres-js.ts'
+import { POSTGRES_CLIENTS } from '../../../support/databases/clients.ts'
+import { startPgbouncer } from '../../../support/databases/pgbouncer.ts'
+import { postgresReplication } from '../../../support/databases/postgres-replication.ts'
+import { ReplicatedDatabase } from '../../../support/databases/replicated.ts'
+import type { DatabaseServer } from '../../../support/databases/server.ts'
 
 const { pg: query } = POSTGRES_CLIENTS
 

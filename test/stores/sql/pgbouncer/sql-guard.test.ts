@@ -1,11 +1,11 @@
 /** `SqlGuard` behind a transaction that has passed `check` and never ends, on PostgreSQL with and without PgBouncer. */
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { SqlGuard, type SqlQuery } from '../../../../src/index.js'
-import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
-import type { DatabaseServer } from '../../../support/databases/server.js'
-import { readPage } from '../../../support/manual.js'
+import { SqlGuard, type SqlQuery } from '../../../../src/index.ts'
+import { startPgbouncer } from '../../../support/databases/pgbouncer.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
+import type { DatabaseServer } from '../../../support/databases/server.ts'
+import { readPage } from '../../../support/manual.ts'
 
 const guard = new SqlGuard()
 let server: DatabaseServer

@@ -1,11 +1,11 @@
 import pg from 'pg'
 import { expect, test } from 'vitest'
-import { sqlDriverOf } from '../../../../src/stores/sql/clients/detect.js'
-import { startForSuite } from '../../../contract/servers.js'
-import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
-import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
-import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
+import { sqlDriverOf } from '../../../../src/stores/sql/clients/detect.ts'
+import { startForSuite } from '../../../contract/servers.ts'
+import { POSTGRES_CLIENTS } from '../../../support/databases/clients.ts'
+import { startPgbouncer } from '../../../support/databases/pgbouncer.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
+import { startTcpProxy } from '../../../support/databases/tcp-proxy.ts'
 
 const READ_TIMEOUT = "SELECT current_setting('idle_in_transaction_session_timeout') AS timeout"
 

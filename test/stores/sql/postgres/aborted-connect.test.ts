@@ -2,8 +2,8 @@ import dns from 'node:dns'
 import net from 'node:net'
 import postgres from 'postgres'
 import { afterEach, expect, test, vi } from 'vitest'
-import { postgresDriverOf } from '../../../../src/stores/sql/clients/postgres-js.js'
-import { eventually } from '../../../support/eventually.js'
+import { postgresDriverOf } from '../../../../src/stores/sql/clients/postgres-js.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 afterEach(() => vi.restoreAllMocks())
 

@@ -1,12 +1,12 @@
 /** Which requests share the write to a contended row, and when it is locked at once, on simulated time. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { abandon, newDelivery, type Engine } from '../../../../src/engine/engine.js'
-import type { Operation } from '../../../../src/engine/operations.js'
-import type { Holdfast } from '../../../../src/index.js'
-import { openFixtureForEachTest } from '../../../faults/databases/each-test.js'
-import { POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
-import { currentProcess } from '../../../sim/core/process.js'
+import { abandon, newDelivery, type Engine } from '../../../../src/engine/engine.ts'
+import type { Operation } from '../../../../src/engine/operations.ts'
+import type { Holdfast } from '../../../../src/index.ts'
+import { openFixtureForEachTest } from '../../../faults/databases/each-test.ts'
+import { POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.ts'
+import { currentProcess } from '../../../sim/core/process.ts'
 
 let fixture: DatabaseFixture
 let engine: Engine

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { openFixture, POSTGRES } from '../../../faults/databases/fixture.js'
-import { eventually } from '../../../support/eventually.js'
+import { openFixture, POSTGRES } from '../../../faults/databases/fixture.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 const WAITERS = 1_000
 

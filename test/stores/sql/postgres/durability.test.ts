@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { newDelivery } from '../../../../src/engine/engine.js'
-import type { Operation } from '../../../../src/engine/operations.js'
-import { treatSemaphoresAsBusy } from '../../../faults/databases/busy-semaphore-races.js'
-import { POSTGRES, openFixture } from '../../../faults/databases/fixture.js'
-import { CALLS, FORGETFUL_OPS } from '../../../support/calls.js'
-import { eventually } from '../../../support/eventually.js'
+import { newDelivery } from '../../../../src/engine/engine.ts'
+import type { Operation } from '../../../../src/engine/operations.ts'
+import { treatSemaphoresAsBusy } from '../../../faults/databases/busy-semaphore-races.ts'
+import { POSTGRES, openFixture } from '../../../faults/databases/fixture.ts'
+import { CALLS, FORGETFUL_OPS } from '../../../support/calls.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 test('an acquire always waits for the synchronous standby, but a release waits only for a long lease', async () => {
   await using fixture = await openFixture(POSTGRES, {})

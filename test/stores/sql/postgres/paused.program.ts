@@ -1,6 +1,6 @@
 // Starts and pauses a PostgreSQL server, prints its process IDs, and waits to be killed.
-import { startPostgres } from '../../../support/databases/postgres.js'
-import { processTree } from '../../../support/databases/processes.js'
+import { startPostgres } from '../../../support/databases/postgres.ts'
+import { processTree } from '../../../support/databases/processes.ts'
 
 const server = await startPostgres({ fast: true })
 server.pause()

@@ -2,10 +2,10 @@
 import { Socket } from 'node:net'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
-import { createHoldfast } from '../../../../src/index.js'
-import { startForSuite } from '../../../contract/servers.js'
-import { makeCertificateFiles } from '../../../support/addresses.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
+import { createHoldfast } from '../../../../src/index.ts'
+import { startForSuite } from '../../../contract/servers.ts'
+import { makeCertificateFiles } from '../../../support/addresses.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
 
 const server = startForSuite(async () => {
   using files = await makeCertificateFiles()

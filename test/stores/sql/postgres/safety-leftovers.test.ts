@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { newDelivery } from '../../../../src/engine/engine.js'
-import { openFixture, POSTGRES } from '../../../faults/databases/fixture.js'
-import { openSqlAdmin } from '../../../../safety/topologies/database.js'
+import { newDelivery } from '../../../../src/engine/engine.ts'
+import { openFixture, POSTGRES } from '../../../faults/databases/fixture.ts'
+import { openSqlAdmin } from '../../../../safety/topologies/database.ts'
 
 test('the safety harness lists the token counters and reservations that remain in the table', async () => {
   await using context = await openFixture(POSTGRES)

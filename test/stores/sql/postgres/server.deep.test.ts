@@ -3,12 +3,12 @@ import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { eventually } from '../../../support/eventually.js'
-import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
-import { isAnyRunning } from '../../../support/databases/processes.js'
-import { describeServer } from '../../../support/databases/server.suite.js'
-import { TS_LOADER } from '../../../support/ts-loader.js'
+import { eventually } from '../../../support/eventually.ts'
+import { POSTGRES_CLIENTS } from '../../../support/databases/clients.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
+import { isAnyRunning } from '../../../support/databases/processes.ts'
+import { describeServer } from '../../../support/databases/server.suite.ts'
+import { TS_LOADER } from '../../../support/ts-loader.ts'
 
 describeServer('the PostgreSQL test server', startPostgres, POSTGRES_CLIENTS)
 

@@ -1,14 +1,14 @@
 /** Tests that a postgres.js client with several hosts leads Holdfast to the primary. */
 import postgres from 'postgres'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { createHoldfast } from '../../../../src/index.js'
-import { postgresDriverOf } from '../../../../src/stores/sql/clients/postgres-js.js'
-import { postgresReplication } from '../../../support/databases/postgres-replication.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
-import { ReplicatedDatabase } from '../../../support/databases/replicated.js'
-import { startTcpProxy } from '../../../support/databases/tcp-proxy.js'
-import { freePort } from '../../../support/ports.js'
-import { startProxy } from '../../../support/proxy.js'
+import { createHoldfast } from '../../../../src/index.ts'
+import { postgresDriverOf } from '../../../../src/stores/sql/clients/postgres-js.ts'
+import { postgresReplication } from '../../../support/databases/postgres-replication.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
+import { ReplicatedDatabase } from '../../../support/databases/replicated.ts'
+import { startTcpProxy } from '../../../support/databases/tcp-proxy.ts'
+import { freePort } from '../../../support/ports.ts'
+import { startProxy } from '../../../support/proxy.ts'
 
 let database: ReplicatedDatabase
 beforeAll(async () => {

@@ -1,3 +1,3 @@
-import { declareSeeds } from '../../../sim/search/seeds.suite.js'
+import { declareSeeds } from '../../../sim/search/seeds.suite.ts'
 
 declareSeeds('postgres', 'full')

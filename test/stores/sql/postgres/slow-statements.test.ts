@@ -1,11 +1,11 @@
 /** Operations of several round trips, of which each is in time but not their sum. Runs on simulated time. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import type { Holdfast, Lease } from '../../../../src/index.js'
-import { openFixtureForEachTest } from '../../../faults/databases/each-test.js'
-import { POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.js'
-import { currentProcess } from '../../../sim/core/process.js'
-import { currentSimulation } from '../../../sim/core/simulation.js'
+import type { Holdfast, Lease } from '../../../../src/index.ts'
+import { openFixtureForEachTest } from '../../../faults/databases/each-test.ts'
+import { POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.ts'
+import { currentProcess } from '../../../sim/core/process.ts'
+import { currentSimulation } from '../../../sim/core/simulation.ts'
 
 const COMMAND_TIMEOUT_MS = 3_000
 

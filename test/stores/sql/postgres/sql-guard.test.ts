@@ -1,11 +1,11 @@
 import { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { createHoldfast, SqlGuard, type SqlQuery } from '../../../../src/index.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
-import { postgresReplication } from '../../../support/databases/postgres-replication.js'
-import { ReplicatedDatabase } from '../../../support/databases/replicated.js'
-import type { DatabaseServer } from '../../../support/databases/server.js'
-import { eventually } from '../../../support/eventually.js'
+import { createHoldfast, SqlGuard, type SqlQuery } from '../../../../src/index.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
+import { postgresReplication } from '../../../support/databases/postgres-replication.ts'
+import { ReplicatedDatabase } from '../../../support/databases/replicated.ts'
+import type { DatabaseServer } from '../../../support/databases/server.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 let server: DatabaseServer
 /** Two clients: `a` is the previous holder and `b` is the next. */

@@ -1,5 +1,5 @@
 /** A process that has nothing else to do while it waits for a lock. */
-import { connect } from '../../../../src/index.js'
+import { connect } from '../../../../src/index.ts'
 
 const [url = '', name = ''] = process.argv.slice(2)
 await using holdfast = await connect(url)

@@ -1,13 +1,13 @@
 /** Compares the statements of a lock's waitlist with the model. */
 import { describe } from 'vitest'
-import { POOLS } from '../../../contract/sql-contracts.js'
-import { expectAgreement } from '../../../properties/compare-histories.js'
-import { DatabaseHarness } from '../../../properties/database-harness.js'
-import { testWithHarness } from '../../../properties/harness-fixture.js'
-import { NotificationRecorder } from '../../../properties/notification-recorder.js'
-import { WAITLISTED } from '../../../properties/waitlist-history.js'
-import { startPostgres } from '../../../support/databases/postgres.js'
-import { IS_FULL_MATRIX } from '../../../support/matrix.js'
+import { POOLS } from '../../../contract/sql-contracts.ts'
+import { expectAgreement } from '../../../properties/compare-histories.ts'
+import { DatabaseHarness } from '../../../properties/database-harness.ts'
+import { testWithHarness } from '../../../properties/harness-fixture.ts'
+import { NotificationRecorder } from '../../../properties/notification-recorder.ts'
+import { WAITLISTED } from '../../../properties/waitlist-history.ts'
+import { startPostgres } from '../../../support/databases/postgres.ts'
+import { IS_FULL_MATRIX } from '../../../support/matrix.ts'
 
 const numRuns = IS_FULL_MATRIX ? 40 : 8
 

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { connect, lockFileForTest, openRaw } from './lock-file.js'
+import { connect, lockFileForTest, openRaw } from './lock-file.ts'
 
 test('a call that waits behind a write to a locked file does not blame the connection', async () => {
   const { path, url } = lockFileForTest()

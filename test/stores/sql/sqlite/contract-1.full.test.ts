@@ -1,3 +1,3 @@
-import { declareContractShard } from './contracts.js'
+import { declareContractShard } from './contracts.ts'
 
 declareContractShard(1)

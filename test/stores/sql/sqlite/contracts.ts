@@ -1,9 +1,9 @@
 import { describe } from 'vitest'
-import { openForEachTest } from '../../../contract/harness.js'
-import { OBJECT_NAMES } from '../../../contract/plan.js'
-import { simulateLockFiles } from '../../../contract/servers.js'
-import { declareSqlContracts } from '../../../contract/sql-contracts.js'
-import { TempLockFile } from './lock-file.js'
+import { openForEachTest } from '../../../contract/harness.ts'
+import { OBJECT_NAMES } from '../../../contract/plan.ts'
+import { simulateLockFiles } from '../../../contract/servers.ts'
+import { declareSqlContracts } from '../../../contract/sql-contracts.ts'
+import { TempLockFile } from './lock-file.ts'
 
 /** Declares a third of the contract suites. */
 export function declareContractShard(shard: 1 | 2 | 3): void {

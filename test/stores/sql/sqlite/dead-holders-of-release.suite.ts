@@ -2,9 +2,9 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { ensureRelease } from '../../../../tools/test/release.mjs'
-import { libraryOf } from '../../../compat/releases/libraries.js'
-import { lockFileForTest } from './lock-file.js'
-import * as today from './programs.js'
+import { libraryOf } from '../../../compat/releases/libraries.ts'
+import { lockFileForTest } from './lock-file.ts'
+import * as today from './programs.ts'
 
 /** `writer` and `reader` are released commits, and default to the current version. */
 export async function deadHoldersSuite({

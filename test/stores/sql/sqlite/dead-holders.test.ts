@@ -3,12 +3,12 @@ import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import type { Holdfast, WaitOptions } from '../../../../src/index.js'
-import { eventually } from '../../../support/eventually.js'
-import { requirePosix } from '../../../support/requirements.js'
-import { connect, lockFileForTest, openRaw } from './lock-file.js'
-import { bundlePrograms, kill, startProgram } from './programs.js'
-import { pastTick } from '../../../support/ticks.js'
+import type { Holdfast, WaitOptions } from '../../../../src/index.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { requirePosix } from '../../../support/requirements.ts'
+import { connect, lockFileForTest, openRaw } from './lock-file.ts'
+import { bundlePrograms, kill, startProgram } from './programs.ts'
+import { pastTick } from '../../../support/ticks.ts'
 
 const programOf = bundlePrograms('holder')
 const startHolder = (path: string, kinds: readonly string[]) =>

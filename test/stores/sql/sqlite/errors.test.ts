@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { isBusy, translateError } from '../../../../src/stores/sql/sqlite/errors.js'
+import { isBusy, translateError } from '../../../../src/stores/sql/sqlite/errors.ts'
 
 describe("SQLite's error", () => {
   test('is understood by its message alone, as Deno reports it', () => {

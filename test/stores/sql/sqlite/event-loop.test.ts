@@ -1,9 +1,9 @@
 /** SQLite's statements are synchronous, so work on many rows must be spread over turns of the event loop. */
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
-import { PAGE_SIZE } from '../../../../src/stores/sql/dialects/dialect.js'
-import { LockFile } from '../../../../src/stores/sql/sqlite/file.js'
-import { systemClock } from '../../../../src/util/clock.js'
-import { connect, lockFileForTest, openRaw } from './lock-file.js'
+import { PAGE_SIZE } from '../../../../src/stores/sql/dialects/dialect.ts'
+import { LockFile } from '../../../../src/stores/sql/sqlite/file.ts'
+import { systemClock } from '../../../../src/util/clock.ts'
+import { connect, lockFileForTest, openRaw } from './lock-file.ts'
 
 /** Only `recordTurns` advances the clock, so that the machine's load does not change the length of a turn. */
 let nowMs: number

@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { firstUseSuite, unconnected } from '../../../contract/first-use.suite.js'
-import { engineOf } from '../../../contract/latency-environment.js'
-import { startForSuite } from '../../../contract/servers.js'
-import { sqlEnvironment } from '../../../contract/sql-environment.js'
-import { eventually } from '../../../support/eventually.js'
-import { requirePosix } from '../../../support/requirements.js'
-import { lockFileForTest, openRaw, TempLockFile } from './lock-file.js'
+import { firstUseSuite, unconnected } from '../../../contract/first-use.suite.ts'
+import { engineOf } from '../../../contract/latency-environment.ts'
+import { startForSuite } from '../../../contract/servers.ts'
+import { sqlEnvironment } from '../../../contract/sql-environment.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { requirePosix } from '../../../support/requirements.ts'
+import { lockFileForTest, openRaw, TempLockFile } from './lock-file.ts'
 
 const file = startForSuite(() => Promise.resolve(new TempLockFile()))
 

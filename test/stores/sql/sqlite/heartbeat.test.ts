@@ -1,11 +1,11 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { newDelivery } from '../../../../src/engine/engine.js'
-import { Connections } from '../../../../src/stores/sql/connections/connections.js'
-import { rowIdOf } from '../../../../src/stores/sql/dialects/names.js'
-import { SqlEngine } from '../../../../src/stores/sql/engine.js'
-import { Table } from '../../../../src/stores/sql/table.js'
-import { ManualClock } from '../../../../src/util/clock.js'
-import { TempLockFile } from './lock-file.js'
+import { newDelivery } from '../../../../src/engine/engine.ts'
+import { Connections } from '../../../../src/stores/sql/connections/connections.ts'
+import { rowIdOf } from '../../../../src/stores/sql/dialects/names.ts'
+import { SqlEngine } from '../../../../src/stores/sql/engine.ts'
+import { Table } from '../../../../src/stores/sql/table.ts'
+import { ManualClock } from '../../../../src/util/clock.ts'
+import { TempLockFile } from './lock-file.ts'
 
 const REFRESH_INTERVAL_MS = 10_000
 const HEARTBEAT_ID = rowIdOf('holdfast_waits:client')

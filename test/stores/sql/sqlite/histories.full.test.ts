@@ -1,6 +1,6 @@
-import { DatabaseHarness } from '../../../properties/database-harness.js'
-import { declareHistories } from '../../../properties/databases.suite.js'
-import { TempLockFile } from './lock-file.js'
+import { DatabaseHarness } from '../../../properties/database-harness.ts'
+import { declareHistories } from '../../../properties/databases.suite.ts'
+import { TempLockFile } from './lock-file.ts'
 
 declareHistories(
   'on SQLite',

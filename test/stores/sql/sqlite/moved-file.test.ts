@@ -1,6 +1,6 @@
 import { copyFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { connect, lockFileForTest } from './lock-file.js'
+import { connect, lockFileForTest } from './lock-file.ts'
 
 test('counter tokens keep rising if the lock file is copied together with its log', async () => {
   const [before, after] = [lockFileForTest(), lockFileForTest()]

@@ -1,12 +1,12 @@
 /** The rule by which a process counts as ended, with the answers that other systems and users would get. */
 import childProcess, { spawnSync } from 'node:child_process'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { newDelivery } from '../../../../src/engine/engine.js'
-import { resolveHoldfastOptions } from '../../../../src/options/options.js'
-import { createSqlBackend } from '../../../../src/stores/sql/backend.js'
-import type * as Processes from '../../../../src/stores/sql/sqlite/processes.js'
-import { hasEnded, ownProcessId } from '../../../../src/stores/sql/sqlite/processes.js'
-import { lockFileForTest } from './lock-file.js'
+import { newDelivery } from '../../../../src/engine/engine.ts'
+import { resolveHoldfastOptions } from '../../../../src/options/options.ts'
+import { createSqlBackend } from '../../../../src/stores/sql/backend.ts'
+import type * as Processes from '../../../../src/stores/sql/sqlite/processes.ts'
+import { hasEnded, ownProcessId } from '../../../../src/stores/sql/sqlite/processes.ts'
+import { lockFileForTest } from './lock-file.ts'
 
 const endedPid = String(spawnSync(process.execPath, ['--version']).pid)
 const withEndedPid = (processId = ''): string => processId.replace(/^\d+/, endedPid)

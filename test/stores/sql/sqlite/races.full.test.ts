@@ -3,11 +3,11 @@
  * tests the file's own locking with separate processes and threads.
  */
 import { describe } from 'vitest'
-import { startForSuite } from '../../../contract/servers.js'
-import { AdminClient } from '../../../contract/sql-environment.js'
-import { connectRacers, declareRaces } from '../../../faults/databases/races.js'
-import { overtakeBeforeSending, racesWithSweeper, SIZES } from '../../../faults/databases/races.suite.js'
-import { TempLockFile } from './lock-file.js'
+import { startForSuite } from '../../../contract/servers.ts'
+import { AdminClient } from '../../../contract/sql-environment.ts'
+import { connectRacers, declareRaces } from '../../../faults/databases/races.ts'
+import { overtakeBeforeSending, racesWithSweeper, SIZES } from '../../../faults/databases/races.suite.ts'
+import { TempLockFile } from './lock-file.ts'
 
 describe('on SQLite, if a process is overtaken before it sends its write', () => {
   const file = startForSuite(() => Promise.resolve(new TempLockFile()))

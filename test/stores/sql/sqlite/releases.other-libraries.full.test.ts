@@ -4,10 +4,10 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { ensureRelease } from '../../../../tools/test/release.mjs'
-import { requireLinux } from '../../../support/requirements.js'
-import { TS_LOADER } from '../../../support/ts-loader.js'
-import { connect, lockFileForTest } from './lock-file.js'
-import { kill, startProgram } from './programs.js'
+import { requireLinux } from '../../../support/requirements.ts'
+import { TS_LOADER } from '../../../support/ts-loader.ts'
+import { connect, lockFileForTest } from './lock-file.ts'
+import { kill, startProgram } from './programs.ts'
 
 const WRITER = `
   const [entry, url, resolveFrom] = process.argv.slice(1)

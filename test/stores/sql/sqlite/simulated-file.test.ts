@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { beforeEach, expect, test } from 'vitest'
-import { currentSimulation } from '../../../sim/core/simulation.js'
-import { simulateEachTest } from '../../../sim/each-test.js'
-import { simulateSqlite } from '../../../sim/stores/sqlite.js'
-import { connect, lockFileForTest } from './lock-file.js'
+import { currentSimulation } from '../../../sim/core/simulation.ts'
+import { simulateEachTest } from '../../../sim/each-test.ts'
+import { simulateSqlite } from '../../../sim/stores/sqlite.ts'
+import { connect, lockFileForTest } from './lock-file.ts'
 
 simulateEachTest()
 beforeEach(() => simulateSqlite(currentSimulation()))

@@ -1,7 +1,7 @@
-import { latencyEnvironmentsOnFile } from '../../../contract/latency-environment.js'
-import { simulateLockFiles } from '../../../contract/servers.js'
-import { starvationSuite } from '../../../contract/starvation.suite.js'
-import { lockFileForTest } from './lock-file.js'
+import { latencyEnvironmentsOnFile } from '../../../contract/latency-environment.ts'
+import { simulateLockFiles } from '../../../contract/servers.ts'
+import { starvationSuite } from '../../../contract/starvation.suite.ts'
+import { lockFileForTest } from './lock-file.ts'
 
 simulateLockFiles()
 starvationSuite({ open: latencyEnvironmentsOnFile(lockFileForTest) })

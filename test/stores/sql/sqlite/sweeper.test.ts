@@ -1,12 +1,12 @@
 /** How many rows a sweep reads and leaves. The sweeper is the same on every database. */
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
-import { Connections } from '../../../../src/stores/sql/connections/connections.js'
-import { FOREVER_MS, PAGE_SIZE } from '../../../../src/stores/sql/dialects/dialect.js'
-import { LockFile } from '../../../../src/stores/sql/sqlite/file.js'
-import { Sweeper } from '../../../../src/stores/sql/sweeper.js'
-import { Table } from '../../../../src/stores/sql/table.js'
-import { systemClock } from '../../../../src/util/clock.js'
-import { lockFileForTest, openRaw } from './lock-file.js'
+import { Connections } from '../../../../src/stores/sql/connections/connections.ts'
+import { FOREVER_MS, PAGE_SIZE } from '../../../../src/stores/sql/dialects/dialect.ts'
+import { LockFile } from '../../../../src/stores/sql/sqlite/file.ts'
+import { Sweeper } from '../../../../src/stores/sql/sweeper.ts'
+import { Table } from '../../../../src/stores/sql/table.ts'
+import { systemClock } from '../../../../src/util/clock.ts'
+import { lockFileForTest, openRaw } from './lock-file.ts'
 
 afterEach(() => void vi.restoreAllMocks())
 

@@ -1,10 +1,10 @@
 /** The watches of latches and semaphores, and their requests that are delayed, abandoned or cut off. */
 import { expect, test } from 'vitest'
-import { abandon, newDelivery, type WakeNotification } from '../../../../src/engine/engine.js'
-import { ManualClock } from '../../../../src/index.js'
-import { engineOf } from '../../../contract/latency-environment.js'
-import { startForSuite } from '../../../contract/servers.js'
-import { openFixture } from './fixture.js'
+import { abandon, newDelivery, type WakeNotification } from '../../../../src/engine/engine.ts'
+import { ManualClock } from '../../../../src/index.ts'
+import { engineOf } from '../../../contract/latency-environment.ts'
+import { startForSuite } from '../../../contract/servers.ts'
+import { openFixture } from './fixture.ts'
 
 const HOUR_MS = 3_600_000
 const fixture = startForSuite(openFixture)

@@ -1,8 +1,8 @@
 /** What happens to holders and waiters when their ZooKeeper connection or session is lost. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { eventually } from '../../../support/eventually.js'
-import { openFixture, SHORT_SESSION, makeUnreachable, type ZookeeperFixture } from './fixture.js'
+import { eventually } from '../../../support/eventually.ts'
+import { openFixture, SHORT_SESSION, makeUnreachable, type ZookeeperFixture } from './fixture.ts'
 
 let fixture: ZookeeperFixture
 beforeAll(async () => {

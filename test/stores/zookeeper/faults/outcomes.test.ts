@@ -1,14 +1,14 @@
 /** An operation takes several requests on ZooKeeper, and can fail or be abandoned between them. */
 import { expect, test } from 'vitest'
-import { abandon, newDelivery } from '../../../../src/engine/engine.js'
-import type { Operation } from '../../../../src/engine/operations.js'
-import { tickNameOf } from '../../../../src/engine/operations/tick.js'
-import { ManualClock, NotHeldError, type Holdfast, type PermitSemaphore } from '../../../../src/index.js'
-import { engineOf } from '../../../contract/latency-environment.js'
-import { startForSuite } from '../../../contract/servers.js'
-import { answersSuite } from '../../../faults/answers.js'
-import { eventually } from '../../../support/eventually.js'
-import { openFixture } from './fixture.js'
+import { abandon, newDelivery } from '../../../../src/engine/engine.ts'
+import type { Operation } from '../../../../src/engine/operations.ts'
+import { tickNameOf } from '../../../../src/engine/operations/tick.ts'
+import { ManualClock, NotHeldError, type Holdfast, type PermitSemaphore } from '../../../../src/index.ts'
+import { engineOf } from '../../../contract/latency-environment.ts'
+import { startForSuite } from '../../../contract/servers.ts'
+import { answersSuite } from '../../../faults/answers.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { openFixture } from './fixture.ts'
 
 const fixture = startForSuite(openFixture)
 const LEASED = { leaseTime: 600_000 }

@@ -1,8 +1,8 @@
 /** A changed `permits` option on ZooKeeper, where reading the total and taking a permit are separate requests. */
 import { expect, test } from 'vitest'
-import { systemClock, type Clock } from '../../../../src/util/clock.js'
-import { startForSuite } from '../../../contract/servers.js'
-import { openFixture } from './fixture.js'
+import { systemClock, type Clock } from '../../../../src/util/clock.ts'
+import { startForSuite } from '../../../contract/servers.ts'
+import { openFixture } from './fixture.ts'
 
 const HOUR_MS = 3_600_000
 const fixture = startForSuite(openFixture)

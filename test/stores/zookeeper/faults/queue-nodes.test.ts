@@ -1,8 +1,8 @@
 /** Queue nodes that are orphaned, left behind or confused with unrelated nodes. */
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { UnavailableError, WaitTimeoutError } from '../../../../src/index.js'
-import { eventually } from '../../../support/eventually.js'
-import { openFixture, SHORT_SESSION, makeUnreachable, type ZookeeperFixture } from './fixture.js'
+import { UnavailableError, WaitTimeoutError } from '../../../../src/index.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { openFixture, SHORT_SESSION, makeUnreachable, type ZookeeperFixture } from './fixture.ts'
 
 let fixture: ZookeeperFixture
 beforeAll(async () => {

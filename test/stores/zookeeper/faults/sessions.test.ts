@@ -3,11 +3,11 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { ClientSession } from '../../../../src/stores/zookeeper/clients/client-session.js'
-import { eventually } from '../../../support/eventually.js'
-import { startZookeeper } from '../../../support/zookeeper/server.js'
-import { openTestSession } from '../../../support/zookeeper/session.js'
-import { openFixture, makeUnreachable, type ZookeeperFixture } from './fixture.js'
+import type { ClientSession } from '../../../../src/stores/zookeeper/clients/client-session.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { startZookeeper } from '../../../support/zookeeper/server.ts'
+import { openTestSession } from '../../../support/zookeeper/session.ts'
+import { openFixture, makeUnreachable, type ZookeeperFixture } from './fixture.ts'
 
 const data = Buffer.from('data')
 

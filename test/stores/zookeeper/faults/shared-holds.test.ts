@@ -1,8 +1,8 @@
 /** Read locks and permits on ZooKeeper, which have several holders at once. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { eventually } from '../../../support/eventually.js'
-import { openFixture, SHORT_SESSION, type ZookeeperFixture } from './fixture.js'
+import { eventually } from '../../../support/eventually.ts'
+import { openFixture, SHORT_SESSION, type ZookeeperFixture } from './fixture.ts'
 
 let fixture: ZookeeperFixture
 beforeAll(async () => {

@@ -1,14 +1,14 @@
 /** An operation takes several round trips on ZooKeeper. Together, they may last longer than `commandTimeout`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { newDelivery } from '../../../../src/engine/engine.js'
-import { connect } from '../../../../src/index.js'
-import { ClientSession } from '../../../../src/stores/zookeeper/clients/client-session.js'
-import { engineOf } from '../../../contract/latency-environment.js'
-import { startForSuite } from '../../../contract/servers.js'
-import { CALLS, type Call } from '../../../support/calls.js'
-import { startProxy } from '../../../support/proxy.js'
-import { openFixture } from './fixture.js'
+import { newDelivery } from '../../../../src/engine/engine.ts'
+import { connect } from '../../../../src/index.ts'
+import { ClientSession } from '../../../../src/stores/zookeeper/clients/client-session.ts'
+import { engineOf } from '../../../contract/latency-environment.ts'
+import { startForSuite } from '../../../contract/servers.ts'
+import { CALLS, type Call } from '../../../support/calls.ts'
+import { startProxy } from '../../../support/proxy.ts'
+import { openFixture } from './fixture.ts'
 
 const fixture = startForSuite(openFixture)
 const ROUND_TRIP_MS = 1_200

@@ -1,9 +1,9 @@
 /** ZooKeeper watches wake only the next waiter, and elections have one leader. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import type { Holdfast, WakeupEvent } from '../../../../src/index.js'
-import { eventually } from '../../../support/eventually.js'
-import { openFixture, SHORT_SESSION, makeUnreachable, type ZookeeperFixture } from './fixture.js'
+import type { Holdfast, WakeupEvent } from '../../../../src/index.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { openFixture, SHORT_SESSION, makeUnreachable, type ZookeeperFixture } from './fixture.ts'
 
 let fixture: ZookeeperFixture
 beforeAll(async () => {

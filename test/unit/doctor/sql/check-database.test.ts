@@ -3,10 +3,10 @@
  */
 import { describe, expect, it, test } from 'vitest'
 import type { Finding, FindingCode, FindingSeverity } from 'holdfast'
-import { checkDatabase, type DatabaseCheckOptions } from '../../../../src/doctor/sql/check-database.js'
-import { toMemberFacts, checkMembers } from '../../../../src/doctor/check-members.js'
-import { MYSQL_FACT_QUERIES } from '../../../../src/stores/sql/doctor/mysql-facts.js'
-import type { DatabaseFacts, TableFacts, TableStorage } from '../../../../src/engine/facts.js'
+import { checkDatabase, type DatabaseCheckOptions } from '../../../../src/doctor/sql/check-database.ts'
+import { toMemberFacts, checkMembers } from '../../../../src/doctor/check-members.ts'
+import { MYSQL_FACT_QUERIES } from '../../../../src/stores/sql/doctor/mysql-facts.ts'
+import type { DatabaseFacts, TableFacts, TableStorage } from '../../../../src/engine/facts.ts'
 
 /** The facts in which a test differs from a healthy database. */
 interface FactOverrides extends Partial<Omit<DatabaseFacts, 'settings' | 'table'>> {

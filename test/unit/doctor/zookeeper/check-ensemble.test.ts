@@ -1,7 +1,7 @@
 /** Evaluates ZooKeeper facts without a server, for conditions that are hard or slow to reproduce on a real one. */
 import { expect, test } from 'vitest'
-import { checkEnsemble } from '../../../../src/doctor/zookeeper/check-ensemble.js'
-import type { EnsembleServer, EnsembleSession } from '../../../../src/engine/facts.js'
+import { checkEnsemble } from '../../../../src/doctor/zookeeper/check-ensemble.ts'
+import type { EnsembleServer, EnsembleSession } from '../../../../src/engine/facts.ts'
 
 const SERVERS = ['a:1', 'b:1', 'c:1'].map((address): EnsembleServer => ({
   address,

@@ -1,8 +1,8 @@
 /** Commands that reach the lock models twice, or after their owner has been released. */
 import { expect, it } from 'vitest'
-import * as lock from '../../../../src/engine/model/lock.js'
-import * as readWrite from '../../../../src/engine/model/read-write.js'
-import { FREE, type KeyState } from '../../../../src/engine/model/state.js'
+import * as lock from '../../../../src/engine/model/lock.ts'
+import * as readWrite from '../../../../src/engine/model/read-write.ts'
+import { FREE, type KeyState } from '../../../../src/engine/model/state.ts'
 
 const name = 'orders'
 const A = 'client:1'

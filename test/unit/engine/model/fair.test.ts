@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import * as fair from '../../../../src/engine/model/fair.js'
-import { FREE, type KeyState, type Transition } from '../../../../src/engine/model/state.js'
-import type { FairAbandon, FairAcquire, ReleaseRequest } from '../../../../src/engine/operations.js'
+import * as fair from '../../../../src/engine/model/fair.ts'
+import { FREE, type KeyState, type Transition } from '../../../../src/engine/model/state.ts'
+import type { FairAbandon, FairAcquire, ReleaseRequest } from '../../../../src/engine/operations.ts'
 
 const [A, B, C] = ['client:1', 'client:2', 'client:3'] as const
 const name = 'orders'

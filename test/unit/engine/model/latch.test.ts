@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import * as latch from '../../../../src/engine/model/latch.js'
-import { FREE, type KeyState } from '../../../../src/engine/model/state.js'
+import * as latch from '../../../../src/engine/model/latch.ts'
+import { FREE, type KeyState } from '../../../../src/engine/model/state.ts'
 
 const requestFields = (request: string) => ({ name: 'x', request, requestMs: 60_000 })
 const closed = (count: number): KeyState => ({

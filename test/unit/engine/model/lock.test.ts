@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import * as lock from '../../../../src/engine/model/lock.js'
-import { FREE, type KeyState } from '../../../../src/engine/model/state.js'
-import type { LockAcquire, ReleaseRequest } from '../../../../src/engine/operations.js'
+import * as lock from '../../../../src/engine/model/lock.ts'
+import { FREE, type KeyState } from '../../../../src/engine/model/state.ts'
+import type { LockAcquire, ReleaseRequest } from '../../../../src/engine/operations.ts'
 
 const A = 'client:1'
 const B = 'client:2'

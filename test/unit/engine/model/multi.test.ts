@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import * as multi from '../../../../src/engine/model/multi.js'
-import { FREE, type KeyState } from '../../../../src/engine/model/state.js'
+import * as multi from '../../../../src/engine/model/multi.ts'
+import { FREE, type KeyState } from '../../../../src/engine/model/state.ts'
 
 const A = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:1'
 const B = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:2'

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import * as mutex from '../../../../src/engine/model/mutex.js'
-import { FREE, type KeyState } from '../../../../src/engine/model/state.js'
-import type { MutexAcquire, ReleaseRequest } from '../../../../src/engine/operations.js'
+import * as mutex from '../../../../src/engine/model/mutex.ts'
+import { FREE, type KeyState } from '../../../../src/engine/model/state.ts'
+import type { MutexAcquire, ReleaseRequest } from '../../../../src/engine/operations.ts'
 
 const A = 'client:1'
 const B = 'the token of another library'

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import * as model from '../../../../src/engine/model/permits.js'
-import { FREE, isEmpty, type KeyState } from '../../../../src/engine/model/state.js'
-import type { PermitsAcquire } from '../../../../src/engine/operations.js'
+import * as model from '../../../../src/engine/model/permits.ts'
+import { FREE, isEmpty, type KeyState } from '../../../../src/engine/model/state.ts'
+import type { PermitsAcquire } from '../../../../src/engine/operations.ts'
 
 const name = 'downloads'
 const [A, B, C] = ['a', 'b', 'c'].map((letter) => letter.repeat(32)) as [string, string, string]

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import * as model from '../../../../src/engine/model/read-write.js'
-import { FREE, type KeyState } from '../../../../src/engine/model/state.js'
-import type { ReadAcquire, ReleaseRequest, WriteAcquire } from '../../../../src/engine/operations.js'
+import * as model from '../../../../src/engine/model/read-write.ts'
+import { FREE, type KeyState } from '../../../../src/engine/model/state.ts'
+import type { ReadAcquire, ReleaseRequest, WriteAcquire } from '../../../../src/engine/operations.ts'
 
 const A = 'client:1'
 const B = 'client:2'

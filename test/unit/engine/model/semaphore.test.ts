@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import * as semaphore from '../../../../src/engine/model/semaphore.js'
-import { FREE, isEmpty, type KeyState } from '../../../../src/engine/model/state.js'
-import type { SemaphoreAcquire, SemaphoreAdd } from '../../../../src/engine/operations.js'
+import * as semaphore from '../../../../src/engine/model/semaphore.ts'
+import { FREE, isEmpty, type KeyState } from '../../../../src/engine/model/state.ts'
+import type { SemaphoreAcquire, SemaphoreAdd } from '../../../../src/engine/operations.ts'
 
 const base = { name: 'x', request: 'r1', requestMs: 60_000 }
 const free = (count: number, expiresAtMs = Infinity): KeyState => ({

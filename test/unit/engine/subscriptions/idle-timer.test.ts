@@ -1,7 +1,7 @@
 /** Idle connections are closed, but regularly used ones stay open. */
 import { expect, it } from 'vitest'
-import { ManualClock } from '../../../../src/util/clock.js'
-import { IdleTimer } from '../../../../src/engine/subscriptions/idle-timer.js'
+import { ManualClock } from '../../../../src/util/clock.ts'
+import { IdleTimer } from '../../../../src/engine/subscriptions/idle-timer.ts'
 
 /** A fake connection that counts how often it was opened. */
 class FakeConnection {

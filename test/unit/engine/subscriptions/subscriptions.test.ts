@@ -1,7 +1,7 @@
 /** The channel subscriptions that one process shares on one connection. */
 import { expect, it } from 'vitest'
-import { ManualClock } from '../../../../src/util/clock.js'
-import { Subscriptions } from '../../../../src/engine/subscriptions/subscriptions.js'
+import { ManualClock } from '../../../../src/util/clock.ts'
+import { Subscriptions } from '../../../../src/engine/subscriptions/subscriptions.ts'
 
 it('adding a listener after Subscriptions.close() does not open a connection', async () => {
   let opened = 0

@@ -1,8 +1,8 @@
 /** What an acquire undoes when its command was resent, unanswered or not replicated. */
 import { expect, it } from 'vitest'
-import { EngineError } from '../../../../src/engine/engine.js'
-import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
-import { PermitSemaphoreImpl } from '../../../../src/synchronizers/permit-semaphore/permit-semaphore.js'
+import { EngineError } from '../../../../src/engine/engine.ts'
+import { PlainLeaseLock } from '../../../../src/locks/single-lock.ts'
+import { PermitSemaphoreImpl } from '../../../../src/synchronizers/permit-semaphore/permit-semaphore.ts'
 import {
   lockInOtherProcess,
   neverReply,
@@ -11,14 +11,14 @@ import {
   unavailable,
   type Interceptor,
   type RuntimeFixture,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 import {
   blockBeforeReply,
   deliverDuplicate,
   interceptOnce,
   requestsOf,
   resent,
-} from '../../../support/interceptors.js'
+} from '../../../support/interceptors.ts'
 
 const lockOf = (type: 'lock' | 'fair', { runtime }: RuntimeFixture) =>
   new PlainLeaseLock(runtime, { type, name: 'x', displayName: 'x' }, true)

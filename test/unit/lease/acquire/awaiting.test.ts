@@ -1,9 +1,9 @@
 /** Stack traces show whether a holder awaits a call, even if the application has customised them. */
 import { setFlagsFromString } from 'node:v8'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { isAwaitedByHolder, type AwaitStatus } from '../../../../src/lease/acquire/awaiting.js'
-import { returnFrame, takeFrame } from '../../../../src/lease/commands/holder-frame.js'
-import { eventLoopTurns } from '../../../contract/concurrency.js'
+import { isAwaitedByHolder, type AwaitStatus } from '../../../../src/lease/acquire/awaiting.ts'
+import { returnFrame, takeFrame } from '../../../../src/lease/commands/holder-frame.ts'
+import { eventLoopTurns } from '../../../contract/concurrency.ts'
 
 type Check = () => Promise<AwaitStatus>
 

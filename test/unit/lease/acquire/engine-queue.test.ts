@@ -5,14 +5,14 @@ import {
   type WakeNotification,
   type Subscription,
   type Topic,
-} from '../../../../src/engine/engine.js'
-import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
+} from '../../../../src/engine/engine.ts'
+import { PlainLeaseLock } from '../../../../src/locks/single-lock.ts'
 import {
   lockInOtherProcess,
   neverReply,
   runtimeFixture,
   trackPromise,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 
 it('a lock queue polls at the shortest pollInterval of its waiters when messages are lost', async () => {
   const fixture = runtimeFixture()

@@ -1,8 +1,8 @@
 /** Nested calls whose outer lease ends just as they enter it. */
 import { expect, it } from 'vitest'
-import { NotHeldError, WrongTypeError } from '../../../../src/errors.js'
-import { runtimeFixture, trackPromise } from '../../../support/intercepting-engine.js'
-import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.js'
+import { NotHeldError, WrongTypeError } from '../../../../src/errors.ts'
+import { runtimeFixture, trackPromise } from '../../../support/intercepting-engine.ts'
+import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.ts'
 
 it('a queued nested acquire rejects without sending a command when the outer lease is released', async () => {
   const { clock, engine, lock } = runtimeFixture()

@@ -1,9 +1,9 @@
 /** Re-entering a lock: the server's hold count, lost replies, and a parent that is released meanwhile. */
 import { expect, it } from 'vitest'
-import { NotHeldError } from '../../../../src/errors.js'
-import type { Operation } from '../../../../src/engine/operations.js'
-import type { Lease } from '../../../../src/lease/hold/lease.js'
-import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
+import { NotHeldError } from '../../../../src/errors.ts'
+import type { Operation } from '../../../../src/engine/operations.ts'
+import type { Lease } from '../../../../src/lease/hold/lease.ts'
+import { PlainLeaseLock } from '../../../../src/locks/single-lock.ts'
 import {
   lockInOtherProcess,
   noConnection,
@@ -12,7 +12,7 @@ import {
   unavailable,
   trackPromise,
   type RuntimeFixture,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 
 it("releasing a nested lease that never reached the server leaves the server's hold count unchanged", async () => {
   const fixture = runtimeFixture({ commandTimeout: 1_000 })

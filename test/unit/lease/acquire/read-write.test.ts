@@ -1,9 +1,9 @@
 /** Read and write grants that arrive too late, and reads inside a write lock during an outage. */
 import { expect, it } from 'vitest'
-import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
-import { UnavailableError } from '../../../../src/errors.js'
-import { runtimeFixture, trackPromise, unavailable } from '../../../support/intercepting-engine.js'
-import { blockBeforeReply, interceptOnce, requestsOf } from '../../../support/interceptors.js'
+import { PlainLeaseLock } from '../../../../src/locks/single-lock.ts'
+import { UnavailableError } from '../../../../src/errors.ts'
+import { runtimeFixture, trackPromise, unavailable } from '../../../support/intercepting-engine.ts'
+import { blockBeforeReply, interceptOnce, requestsOf } from '../../../support/interceptors.ts'
 
 /** With a `leaseTime` of 1,000 ms, a grant of this age has expired locally but not on the server. */
 const TOO_LATE_MS = 995

@@ -1,7 +1,7 @@
 /** When a call with `waitTime: 0` stops repeating attempts that the server neither grants nor reports as busy. */
 import { expect, it } from 'vitest'
-import { runtimeFixture, trackPromise, type RuntimeFixture } from '../../../support/intercepting-engine.js'
-import { requestsOf } from '../../../support/interceptors.js'
+import { runtimeFixture, trackPromise, type RuntimeFixture } from '../../../support/intercepting-engine.ts'
+import { requestsOf } from '../../../support/interceptors.ts'
 
 /** Creates a fixture whose server refuses every owner as if it had a tombstone. */
 function setUp(): RuntimeFixture {

@@ -1,18 +1,18 @@
 /** Bursts and overload, on a server that works through its commands in order. */
 import { describe, expect, it } from 'vitest'
-import { newDelivery, recordSend } from '../../../../src/engine/delivery.js'
-import type { Operation } from '../../../../src/engine/operations.js'
-import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
-import type { AcquireOptions, HoldfastOptions } from '../../../../src/options/options.js'
-import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
-import { SemaphoreImpl } from '../../../../src/synchronizers/semaphore/semaphore.js'
-import { pause } from '../../../../src/util/clock.js'
+import { newDelivery, recordSend } from '../../../../src/engine/delivery.ts'
+import type { Operation } from '../../../../src/engine/operations.ts'
+import { PlainLeaseLock } from '../../../../src/locks/single-lock.ts'
+import type { AcquireOptions, HoldfastOptions } from '../../../../src/options/options.ts'
+import { MemoryEngine } from '../../../../src/stores/memory/engine.ts'
+import { SemaphoreImpl } from '../../../../src/synchronizers/semaphore/semaphore.ts'
+import { pause } from '../../../../src/util/clock.ts'
 import {
   neverReply,
   runtimeFixture,
   trackPromise,
   unavailable,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 
 const WINDOW = 256
 const STEP_MS = 100

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Callers } from '../../../../src/lease/commands/callers.js'
+import { Callers } from '../../../../src/lease/commands/callers.ts'
 
 test.each([0, 15, 25, 35, 45, 55])(
   'a caller that began at %i is placed by age, behind the first',

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Interrupt } from '../../../../src/lease/commands/interrupt.js'
+import { Interrupt } from '../../../../src/lease/commands/interrupt.ts'
 
 const collectReasons = (interrupt: Interrupt) => {
   const received: unknown[] = []

@@ -1,17 +1,17 @@
 /** When a request that must be applied at most once is resent, and when it is undone. */
 import { expect, it } from 'vitest'
-import { RESEND_WINDOW_MS } from '../../../../src/lease/commands/request.js'
-import { SemaphoreImpl } from '../../../../src/synchronizers/semaphore/semaphore.js'
-import { EngineError } from '../../../../src/engine/engine.js'
-import { UnavailableError } from '../../../../src/errors.js'
-import { pause } from '../../../../src/util/clock.js'
+import { RESEND_WINDOW_MS } from '../../../../src/lease/commands/request.ts'
+import { SemaphoreImpl } from '../../../../src/synchronizers/semaphore/semaphore.ts'
+import { EngineError } from '../../../../src/engine/engine.ts'
+import { UnavailableError } from '../../../../src/errors.ts'
+import { pause } from '../../../../src/util/clock.ts'
 import {
   neverReply,
   runtimeFixture,
   trackPromise,
   unavailable,
-} from '../../../support/intercepting-engine.js'
-import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.js'
+} from '../../../support/intercepting-engine.ts'
+import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.ts'
 
 function setUp() {
   const fixture = runtimeFixture({ commandTimeout: 500 })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { afterEventLoopTurns } from '../../../../src/util/defer.js'
-import { createFixture, leased } from '../waiting/reserver-fixture.js'
+import { afterEventLoopTurns } from '../../../../src/util/defer.ts'
+import { createFixture, leased } from '../waiting/reserver-fixture.ts'
 
 test('instances in one process take turns, although the same one always hears of a release first', async () => {
   const { clock, start } = createFixture()

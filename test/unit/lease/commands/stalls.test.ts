@@ -1,11 +1,11 @@
 /** A blocked event loop makes the pending command time out, although the store is healthy. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { recordSend } from '../../../../src/engine/delivery.js'
-import { EngineError } from '../../../../src/engine/engine.js'
-import { createHoldfast, ManualClock, type Holdfast } from '../../../../src/index.js'
-import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
-import { pause } from '../../../../src/util/clock.js'
-import { trackPromise } from '../../../support/intercepting-engine.js'
+import { recordSend } from '../../../../src/engine/delivery.ts'
+import { EngineError } from '../../../../src/engine/engine.ts'
+import { createHoldfast, ManualClock, type Holdfast } from '../../../../src/index.ts'
+import { MemoryEngine } from '../../../../src/stores/memory/engine.ts'
+import { pause } from '../../../../src/util/clock.ts'
+import { trackPromise } from '../../../support/intercepting-engine.ts'
 
 const STALL_MS = 11_000
 

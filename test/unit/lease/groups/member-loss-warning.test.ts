@@ -1,12 +1,12 @@
 /** A member that is lost before its group is granted had no holder, so it must not cause a warning. */
 import { expect, it } from 'vitest'
-import { MultiLockImpl } from '../../../../src/locks/multi-lock.js'
-import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
-import { eventLoopTurns } from '../../../contract/concurrency.js'
-import { collectWarnings } from '../../../contract/events.js'
-import { trackPromise } from '../../../support/intercepting-engine.js'
-import { interceptOnce } from '../../../support/interceptors.js'
-import { quorumFixture, sleepOn, type QuorumFixture } from '../../../support/quorum-fixture.js'
+import { MultiLockImpl } from '../../../../src/locks/multi-lock.ts'
+import { PlainLeaseLock } from '../../../../src/locks/single-lock.ts'
+import { eventLoopTurns } from '../../../contract/concurrency.ts'
+import { collectWarnings } from '../../../contract/events.ts'
+import { trackPromise } from '../../../support/intercepting-engine.ts'
+import { interceptOnce } from '../../../support/interceptors.ts'
+import { quorumFixture, sleepOn, type QuorumFixture } from '../../../support/quorum-fixture.ts'
 
 function lockOnServer({ runtimes }: QuorumFixture, index: number, name = 'x'): PlainLeaseLock {
   const runtime = runtimes[index]

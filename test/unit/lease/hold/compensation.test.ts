@@ -1,9 +1,9 @@
 /** How long a release or an undo is retried in the background. */
 import { expect, it } from 'vitest'
-import { EngineError } from '../../../../src/engine/engine.js'
-import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
-import { collectEvents } from '../../../contract/events.js'
-import { runtimeFixture, trackPromise, unavailable } from '../../../support/intercepting-engine.js'
+import { EngineError } from '../../../../src/engine/engine.ts'
+import { PlainLeaseLock } from '../../../../src/locks/single-lock.ts'
+import { collectEvents } from '../../../contract/events.ts'
+import { runtimeFixture, trackPromise, unavailable } from '../../../support/intercepting-engine.ts'
 
 const MINUTE_MS = 60_000
 

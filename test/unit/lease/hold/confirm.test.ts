@@ -1,7 +1,7 @@
 /** `lease.confirm()` without a SQL database. The tests of each SQL store cover the rest. */
 import { describe, expect, test, vi } from 'vitest'
-import { connect, ManualClock, type ExclusiveLock, type Holdfast } from '../../../../src/index.js'
-import { runtimeFixture } from '../../../support/intercepting-engine.js'
+import { connect, ManualClock, type ExclusiveLock, type Holdfast } from '../../../../src/index.ts'
+import { runtimeFixture } from '../../../support/intercepting-engine.ts'
 
 test('confirm() refuses a client in place of a query function', async () => {
   const lease = await runtimeFixture().lock().acquire()

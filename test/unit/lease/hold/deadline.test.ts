@@ -1,7 +1,7 @@
 /** Which replies may move a deadline. The tests of `Hold` cover drift and suspension. */
 import { expect, test } from 'vitest'
-import { Deadline, wallOffset } from '../../../../src/lease/hold/deadline.js'
-import { ManualClock } from '../../../../src/util/clock.js'
+import { Deadline, wallOffset } from '../../../../src/lease/hold/deadline.ts'
+import { ManualClock } from '../../../../src/util/clock.ts'
 
 /** Returns, at 500 ms, the deadline of a grant for 10 s that was sent at 100 ms. */
 function grant(clockStepMs = 0) {

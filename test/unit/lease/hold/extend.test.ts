@@ -1,6 +1,6 @@
 /** `lease.extend()` on the objects that have no fixed leases. The contracts cover the others. */
 import { expect, test } from 'vitest'
-import { connect, ManualClock, type Holdfast, type Lease } from '../../../../src/index.js'
+import { connect, ManualClock, type Holdfast, type Lease } from '../../../../src/index.ts'
 
 type Start = (holdfast: Holdfast, work: (lease: Lease) => Promise<void>) => Promise<unknown>
 

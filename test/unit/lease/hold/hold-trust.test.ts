@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { ManualClock } from '../../../../src/util/clock.js'
-import { wallOffset } from '../../../../src/lease/hold/deadline.js'
-import { Hold } from '../../../../src/lease/hold/hold.js'
+import { ManualClock } from '../../../../src/util/clock.ts'
+import { wallOffset } from '../../../../src/lease/hold/deadline.ts'
+import { Hold } from '../../../../src/lease/hold/hold.ts'
 
 const target = { type: 'read', name: 'catalogue', displayName: 'catalogue' } as const
 

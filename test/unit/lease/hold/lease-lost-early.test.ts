@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { connect, ManualClock } from '../../../../src/index.js'
+import { connect, ManualClock } from '../../../../src/index.ts'
 
 test('a lease that is lost before its deadline is no longer held', async () => {
   const holdfast = await connect('memory:', { clock: new ManualClock() })

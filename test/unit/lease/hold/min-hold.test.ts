@@ -1,9 +1,9 @@
 /** A `minHold` reaches the store only if its caller receives the lease. */
 import { describe, expect, test } from 'vitest'
-import { connect, ManualClock, type Holdfast, type Lock } from '../../../../src/index.js'
-import { engineOf } from '../../../contract/latency-environment.js'
-import { runtimeFixture, trackPromise, unavailable } from '../../../support/intercepting-engine.js'
-import { quorumFixture, sleepOn } from '../../../support/quorum-fixture.js'
+import { connect, ManualClock, type Holdfast, type Lock } from '../../../../src/index.ts'
+import { engineOf } from '../../../contract/latency-environment.ts'
+import { runtimeFixture, trackPromise, unavailable } from '../../../support/intercepting-engine.ts'
+import { quorumFixture, sleepOn } from '../../../support/quorum-fixture.ts'
 
 const HOUR_MS = 3_600_000
 const OPTIONS = { minHold: HOUR_MS }

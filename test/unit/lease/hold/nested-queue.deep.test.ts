@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { Interrupt } from '../../../../src/lease/commands/interrupt.js'
-import { NestedQueue } from '../../../../src/lease/hold/nested-queue.js'
-import { ManualClock } from '../../../../src/util/clock.js'
-import { startProcessorTimer } from '../../../support/processor-time.js'
+import { Interrupt } from '../../../../src/lease/commands/interrupt.ts'
+import { NestedQueue } from '../../../../src/lease/hold/nested-queue.ts'
+import { ManualClock } from '../../../../src/util/clock.ts'
+import { startProcessorTimer } from '../../../support/processor-time.ts'
 
 test('emptying a queue of 100,000 callers takes about as much processor time as filling it', () => {
   const queue = new NestedQueue(new ManualClock(), true)

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { ManualClock } from '../../../../src/util/clock.js'
-import { Interrupt } from '../../../../src/lease/commands/interrupt.js'
-import { NestedQueue } from '../../../../src/lease/hold/nested-queue.js'
+import { ManualClock } from '../../../../src/util/clock.ts'
+import { Interrupt } from '../../../../src/lease/commands/interrupt.ts'
+import { NestedQueue } from '../../../../src/lease/hold/nested-queue.ts'
 
 const createFixture = () => {
   const clock = new ManualClock()

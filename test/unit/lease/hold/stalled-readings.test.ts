@@ -1,7 +1,7 @@
 /** A busy machine can stall the process between the readings of two clocks. That must not look like a sleep. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { connect, ManualClock } from '../../../../src/index.js'
+import { connect, ManualClock } from '../../../../src/index.ts'
 
 /** Stalls for longer than the tolerance of a one-second lease, before each reading of the wall clock. */
 class StallingClock extends ManualClock {

@@ -1,7 +1,7 @@
 /** How the watchdog groups renewals, and what it does when the engine defers one. */
 import { expect, it } from 'vitest'
-import { runtimeFixture, unavailable, type InterceptingEngine } from '../../../support/intercepting-engine.js'
-import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.js'
+import { runtimeFixture, unavailable, type InterceptingEngine } from '../../../support/intercepting-engine.ts'
+import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.ts'
 
 const PERIOD_MS = 10_000
 

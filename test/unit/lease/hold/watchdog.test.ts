@@ -1,8 +1,8 @@
 /** The watchdog: renewal, deadlines, and what a late tick or a late reply may do. */
 import { expect, it } from 'vitest'
-import { isCheck } from '../../../../src/engine/grants.js'
-import { FREE } from '../../../../src/engine/model/state.js'
-import { LeaseLostError, NotHeldError } from '../../../../src/errors.js'
+import { isCheck } from '../../../../src/engine/grants.ts'
+import { FREE } from '../../../../src/engine/model/state.ts'
+import { LeaseLostError, NotHeldError } from '../../../../src/errors.ts'
 import {
   lockInOtherProcess,
   neverReply,
@@ -10,7 +10,7 @@ import {
   unavailable,
   trackPromise,
   type RuntimeFixture,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 
 it('the watchdog does not repeat an early renewal for a lease that is about to reach maxHold', async () => {
   const { clock, lock, engine } = runtimeFixture()

@@ -1,8 +1,8 @@
 /** The presence record of a process. */
 import { expect, it } from 'vitest'
-import { parsePresence } from '../../../../src/lease/targets/presence-record.js'
-import { runtimeFixture } from '../../../support/intercepting-engine.js'
-import { requestsOf } from '../../../support/interceptors.js'
+import { parsePresence } from '../../../../src/lease/targets/presence-record.ts'
+import { runtimeFixture } from '../../../support/intercepting-engine.ts'
+import { requestsOf } from '../../../support/interceptors.ts'
 
 it('the presence record of a process lists its 100 oldest held locks and gives only the number of the others', async () => {
   const { clock, engine, lock } = runtimeFixture({ identity: undefined })

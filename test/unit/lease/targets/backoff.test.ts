@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { constantBackoff, exponentialBackoff } from '../../../../src/index.js'
-import { BackoffDelays } from '../../../../src/lease/targets/backoff.js'
+import { constantBackoff, exponentialBackoff } from '../../../../src/index.ts'
+import { BackoffDelays } from '../../../../src/lease/targets/backoff.ts'
 
 afterEach(() => {
   vi.restoreAllMocks()

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { newPermitIds } from '../../../../src/lease/targets/permit-ids.js'
+import { newPermitIds } from '../../../../src/lease/targets/permit-ids.ts'
 
 test('permit ids have 32 hex digits and are random, also across refills of the pool', () => {
   const ids = [1, 1_000, 1, 3].flatMap((count) => newPermitIds(count).split(','))

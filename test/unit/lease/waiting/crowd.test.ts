@@ -1,7 +1,7 @@
 /** When a waiter for permits rests, and for how long. test/sim/fairness/crowd.full.test.ts has whole fleets. */
 import { afterEach, expect, test, vi } from 'vitest'
-import { Crowd, type QueuedCaller } from '../../../../src/lease/waiting/permits/crowd.js'
-import { ManualClock } from '../../../../src/util/clock.js'
+import { Crowd, type QueuedCaller } from '../../../../src/lease/waiting/permits/crowd.ts'
+import { ManualClock } from '../../../../src/util/clock.ts'
 
 const ROUND_TRIP_MS = 2
 

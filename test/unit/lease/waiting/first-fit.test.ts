@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { FirstFit } from '../../../../src/lease/waiting/permits/first-fit.js'
+import { FirstFit } from '../../../../src/lease/waiting/permits/first-fit.ts'
 
 test('finds the same item as a search in arrival order, while the queue grows and shrinks', () => {
   let state = 1

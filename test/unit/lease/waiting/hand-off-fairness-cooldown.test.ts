@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { ManualClock } from '../../../../src/util/clock.js'
-import { HandOffCooldown } from '../../../../src/lease/waiting/hand-off-fairness.js'
+import { ManualClock } from '../../../../src/util/clock.ts'
+import { HandOffCooldown } from '../../../../src/lease/waiting/hand-off-fairness.ts'
 
 const createFixture = (replyDelayMs: number, otherSubscribers = 1) => {
   const clock = new ManualClock()

@@ -1,18 +1,18 @@
 /** Hand-off: a lock passes to the next caller in the same process without becoming free. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { NotHeldError, type AcquireOptions, type HoldfastOptions, type Lease } from '../../../../src/index.js'
-import { pause } from '../../../../src/util/clock.js'
-import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
-import { Runtime } from '../../../../src/lease/runtime.js'
-import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
-import { resolveHoldfastOptions } from '../../../../src/options/options.js'
+import { NotHeldError, type AcquireOptions, type HoldfastOptions, type Lease } from '../../../../src/index.ts'
+import { pause } from '../../../../src/util/clock.ts'
+import { MemoryEngine } from '../../../../src/stores/memory/engine.ts'
+import { Runtime } from '../../../../src/lease/runtime.ts'
+import { PlainLeaseLock } from '../../../../src/locks/single-lock.ts'
+import { resolveHoldfastOptions } from '../../../../src/options/options.ts'
 import {
   lockInOtherProcess,
   neverReply,
   runtimeFixture,
   trackPromise,
   type RuntimeFixture,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 
 const commandNames = ({ engine }: RuntimeFixture): readonly string[] =>
   engine.requests.map(({ op }) => op.slice(op.indexOf('.') + 1))

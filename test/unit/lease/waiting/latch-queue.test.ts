@@ -1,17 +1,17 @@
 /** The waiters of a latch in one process share one subscription and one poll. */
 import { describe, expect, it } from 'vitest'
-import { countDown } from '../../../../src/engine/model/latch.js'
-import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
-import { Runtime } from '../../../../src/lease/runtime.js'
-import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.js'
-import { CountDownLatchImpl } from '../../../../src/synchronizers/count-down-latch.js'
+import { countDown } from '../../../../src/engine/model/latch.ts'
+import { MemoryEngine } from '../../../../src/stores/memory/engine.ts'
+import { Runtime } from '../../../../src/lease/runtime.ts'
+import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.ts'
+import { CountDownLatchImpl } from '../../../../src/synchronizers/count-down-latch.ts'
 import {
   noConnection,
   runtimeFixture,
   unavailable,
   trackPromise,
   type RuntimeFixture,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 
 const IDLE = { held: 0, waiting: 0, queues: 0, pending: 0, compensating: 0 }
 

@@ -1,19 +1,19 @@
 /** How the waiters of a fair lock poll, keep their queue entries and clean up. */
 import { expect, test, vi } from 'vitest'
-import { pause } from '../../../../src/util/clock.js'
-import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
-import { FREE } from '../../../../src/engine/model/state.js'
-import type { Operation } from '../../../../src/engine/operations.js'
-import { Runtime } from '../../../../src/lease/runtime.js'
-import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
-import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.js'
+import { pause } from '../../../../src/util/clock.ts'
+import { MemoryEngine } from '../../../../src/stores/memory/engine.ts'
+import { FREE } from '../../../../src/engine/model/state.ts'
+import type { Operation } from '../../../../src/engine/operations.ts'
+import { Runtime } from '../../../../src/lease/runtime.ts'
+import { PlainLeaseLock } from '../../../../src/locks/single-lock.ts'
+import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.ts'
 import {
   lockInOtherProcess,
   runtimeFixture,
   InterceptingEngine,
   trackPromise,
   type RuntimeFixture,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 
 function fairLock({ runtime }: Pick<RuntimeFixture, 'runtime'>): PlainLeaseLock {
   return new PlainLeaseLock(runtime, { type: 'fair', name: 'x', displayName: 'x' }, true)

@@ -4,8 +4,8 @@ import {
   noConnection,
   runtimeFixture,
   trackPromise,
-} from '../../../support/intercepting-engine.js'
-import { createFixture, read, write } from './reserver-fixture.js'
+} from '../../../support/intercepting-engine.ts'
+import { createFixture, read, write } from './reserver-fixture.ts'
 
 it('a lock waiter does not miss a release message that arrives during an attempt', async () => {
   const fixture = runtimeFixture()

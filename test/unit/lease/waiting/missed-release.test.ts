@@ -1,15 +1,15 @@
 /** A waiter checks the subscriber connection only if it has missed a message that should have arrived. */
 import { expect, it } from 'vitest'
-import { Runtime } from '../../../../src/lease/runtime.js'
-import { PlainLeaseLock } from '../../../../src/locks/single-lock.js'
-import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
-import { resolveHoldfastOptions } from '../../../../src/options/options.js'
+import { Runtime } from '../../../../src/lease/runtime.ts'
+import { PlainLeaseLock } from '../../../../src/locks/single-lock.ts'
+import { MemoryEngine } from '../../../../src/stores/memory/engine.ts'
+import { resolveHoldfastOptions } from '../../../../src/options/options.ts'
 import {
   lockInOtherProcess,
   runtimeFixture,
   trackPromise,
   type RuntimeFixture,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 
 /**
  * Counts checks of the subscriber connection. With `dropsMessages`, the connection is up but delivers nothing.

@@ -1,11 +1,11 @@
 /** Waiting for semaphore permits in one process: the order of attempts and the number of commands. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { PATIENCE_MS } from '../../../../src/engine/model/reservation.js'
-import { MemoryEngine } from '../../../../src/stores/memory/engine.js'
-import { Runtime } from '../../../../src/lease/runtime.js'
-import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.js'
-import { SemaphoreImpl, type SemaphoreOptions } from '../../../../src/synchronizers/semaphore/semaphore.js'
-import { collectEvents } from '../../../contract/events.js'
+import { PATIENCE_MS } from '../../../../src/engine/model/reservation.ts'
+import { MemoryEngine } from '../../../../src/stores/memory/engine.ts'
+import { Runtime } from '../../../../src/lease/runtime.ts'
+import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.ts'
+import { SemaphoreImpl, type SemaphoreOptions } from '../../../../src/synchronizers/semaphore/semaphore.ts'
+import { collectEvents } from '../../../contract/events.ts'
 import {
   noConnection,
   neverReply,
@@ -13,7 +13,7 @@ import {
   unavailable,
   trackPromise,
   type RuntimeFixture,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 
 const IDLE = { held: 0, waiting: 0, queues: 0, pending: 0, compensating: 0 }
 

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest'
-import { ManualClock } from '../../../../src/util/clock.js'
-import { LockCall } from '../../../../src/lease/waiting/lock-call.js'
-import { ReadWriteOrder } from '../../../../src/lease/waiting/read-write-order.js'
-import { wallOffset } from '../../../../src/lease/hold/deadline.js'
-import { Hold } from '../../../../src/lease/hold/hold.js'
-import { resolveAcquireOptions, resolveHoldfastOptions } from '../../../../src/options/options.js'
-import { trackPromise } from '../../../support/intercepting-engine.js'
+import { ManualClock } from '../../../../src/util/clock.ts'
+import { LockCall } from '../../../../src/lease/waiting/lock-call.ts'
+import { ReadWriteOrder } from '../../../../src/lease/waiting/read-write-order.ts'
+import { wallOffset } from '../../../../src/lease/hold/deadline.ts'
+import { Hold } from '../../../../src/lease/hold/hold.ts'
+import { resolveAcquireOptions, resolveHoldfastOptions } from '../../../../src/options/options.ts'
+import { trackPromise } from '../../../support/intercepting-engine.ts'
 
 function createFixture() {
   const clock = new ManualClock()

@@ -1,7 +1,7 @@
 /** Reservations by large semaphore requests that a long job blocks. These tests simulate thousands of grants. */
 import { describe, expect, it } from 'vitest'
-import { trackPromise } from '../../../support/intercepting-engine.js'
-import { createFixture, leased, unleased } from './reserver-fixture.js'
+import { trackPromise } from '../../../support/intercepting-engine.ts'
+import { createFixture, leased, unleased } from './reserver-fixture.ts'
 
 describe.each([
   ['semaphore', unleased],

@@ -3,15 +3,15 @@
  * A "distant" process has a higher latency than its competitors, so it loses every race.
  */
 import { describe, expect, it } from 'vitest'
-import { newDelivery } from '../../../../src/engine/engine.js'
-import { constantBackoff } from '../../../../src/index.js'
+import { newDelivery } from '../../../../src/engine/engine.ts'
+import { constantBackoff } from '../../../../src/index.ts'
 import {
   type InterceptingEngine,
   noConnection,
   unavailable,
   trackPromise,
-} from '../../../support/intercepting-engine.js'
-import { createFixture, leased, lock, read, unleased, write, type Acquire } from './reserver-fixture.js'
+} from '../../../support/intercepting-engine.ts'
+import { createFixture, leased, lock, read, unleased, write, type Acquire } from './reserver-fixture.ts'
 
 const EXCLUSIVE: Readonly<Record<string, Acquire>> = {
   lock,

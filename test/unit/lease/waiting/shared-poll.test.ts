@@ -1,7 +1,7 @@
 /** Waiters on a store whose subscription reads the stored objects, as MySQL's shared poll does. */
 import { expect, test } from 'vitest'
-import type { InterceptingEngine } from '../../../support/intercepting-engine.js'
-import { createFixture, read, write } from './reserver-fixture.js'
+import type { InterceptingEngine } from '../../../support/intercepting-engine.ts'
+import { createFixture, read, write } from './reserver-fixture.ts'
 
 function useSharedPoll(engine: InterceptingEngine): void {
   const subscribe = engine.subscribe.bind(engine)

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import type { WakeNotification } from '../../../../src/engine/engine.js'
-import { collectEvents } from '../../../contract/events.js'
+import type { WakeNotification } from '../../../../src/engine/engine.ts'
+import { collectEvents } from '../../../contract/events.ts'
 import {
   lockInOtherProcess,
   runtimeFixture,
   trackPromise,
   unavailable,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 
 test('a resubscription that ends a backoff is published as a wake-up', async () => {
   const fixture = runtimeFixture()

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { createFixture } from './reserver-fixture.js'
-import { startProcessorTimer } from '../../../support/processor-time.js'
+import { createFixture } from './reserver-fixture.ts'
+import { startProcessorTimer } from '../../../support/processor-time.ts'
 
 /** Returns the processor time of a batch of small requests, while `blocked` larger ones wait ahead of them. */
 async function costBehind(blocked: number): Promise<number> {

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import { connect, ManualClock } from '../../../../src/index.js'
+import { connect, ManualClock } from '../../../../src/index.ts'
 
 it.for([
   { reads: 'overlap for a minute', warnings: 1 },

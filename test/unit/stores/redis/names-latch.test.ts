@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { latchChannel, semaphoreChannel, clusterNameProblem } from '../../../../src/stores/redis/names.js'
-import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
+import { latchChannel, semaphoreChannel, clusterNameProblem } from '../../../../src/stores/redis/names.ts'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.ts'
 
 test('a cluster refuses a latch name whose channel and key are in different slots', () => {
   for (const name of ['n', 'orders:42', '{a}b', 'a{b}c{d}']) {

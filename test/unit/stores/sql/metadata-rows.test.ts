@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { EngineError, newDelivery } from '../../../../src/engine/engine.js'
-import { MetadataRows } from '../../../../src/stores/sql/metadata-rows.js'
-import { Table } from '../../../../src/stores/sql/table.js'
-import { SqlConflict } from '../../../../src/stores/sql/connections/errors.js'
-import type { Connections } from '../../../../src/stores/sql/connections/connections.js'
-import { ManualClock } from '../../../../src/util/clock.js'
+import { EngineError, newDelivery } from '../../../../src/engine/engine.ts'
+import { MetadataRows } from '../../../../src/stores/sql/metadata-rows.ts'
+import { Table } from '../../../../src/stores/sql/table.ts'
+import { SqlConflict } from '../../../../src/stores/sql/connections/errors.ts'
+import type { Connections } from '../../../../src/stores/sql/connections/connections.ts'
+import { ManualClock } from '../../../../src/util/clock.ts'
 
 test('MetadataRows.identify() rejects without retrying if the user may not write', async () => {
   const refusal = new EngineError('permission denied', { kind: 'refused', outcome: 'not-applied' })

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import type { Topic, WakeNotification } from '../../../../src/engine/engine.js'
-import { FREE, type KeyState } from '../../../../src/engine/model/state.js'
-import { ALL_PERMITS } from '../../../../src/engine/operations/reservation.js'
-import { ManualClock } from '../../../../src/index.js'
-import type { Row, RowId } from '../../../../src/stores/sql/dialects/dialect.js'
-import { newVersion, reservationIdOf, rowIdOf } from '../../../../src/stores/sql/dialects/names.js'
-import { PollingListeners } from '../../../../src/stores/sql/notifications/polling-listeners.js'
-import { encode } from '../../../../src/stores/sql/rows/codec.js'
+import type { Topic, WakeNotification } from '../../../../src/engine/engine.ts'
+import { FREE, type KeyState } from '../../../../src/engine/model/state.ts'
+import { ALL_PERMITS } from '../../../../src/engine/operations/reservation.ts'
+import { ManualClock } from '../../../../src/index.ts'
+import type { Row, RowId } from '../../../../src/stores/sql/dialects/dialect.ts'
+import { newVersion, reservationIdOf, rowIdOf } from '../../../../src/stores/sql/dialects/names.ts'
+import { PollingListeners } from '../../../../src/stores/sql/notifications/polling-listeners.ts'
+import { encode } from '../../../../src/stores/sql/rows/codec.ts'
 
 const HELD: KeyState = { ...FREE, value: { kind: 'lock', counts: new Map([['holder', 1]]) } }
 

@@ -1,10 +1,10 @@
 /** The effect of calls by permit id on a permit lease of the same process. */
 import { expect, it } from 'vitest'
-import { EngineError, newDelivery } from '../../../../src/engine/engine.js'
-import type { Operation } from '../../../../src/engine/operations.js'
-import type { PermitOptions } from '../../../../src/synchronizers/permit-semaphore/permit-arguments.js'
-import { PermitSemaphoreImpl } from '../../../../src/synchronizers/permit-semaphore/permit-semaphore.js'
-import { pause } from '../../../../src/util/clock.js'
+import { EngineError, newDelivery } from '../../../../src/engine/engine.ts'
+import type { Operation } from '../../../../src/engine/operations.ts'
+import type { PermitOptions } from '../../../../src/synchronizers/permit-semaphore/permit-arguments.ts'
+import { PermitSemaphoreImpl } from '../../../../src/synchronizers/permit-semaphore/permit-semaphore.ts'
+import { pause } from '../../../../src/util/clock.ts'
 import {
   neverReply,
   noConnection,
@@ -12,14 +12,14 @@ import {
   trackPromise,
   unavailable,
   type Interceptor,
-} from '../../../support/intercepting-engine.js'
+} from '../../../support/intercepting-engine.ts'
 import {
   blockBeforeReply,
   deliverDuplicate,
   interceptOnce,
   requestsOf,
   resent,
-} from '../../../support/interceptors.js'
+} from '../../../support/interceptors.ts'
 
 const UNKNOWN_ID = '0'.repeat(32)
 const RELEASES: [string, (seats: PermitSemaphoreImpl, id: string) => Promise<unknown>][] = [

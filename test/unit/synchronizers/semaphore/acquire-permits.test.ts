@@ -1,8 +1,8 @@
 /** Acquiring unleased permits when the server has already cancelled the request. */
 import { expect, it } from 'vitest'
-import { SemaphoreImpl } from '../../../../src/synchronizers/semaphore/semaphore.js'
-import { runtimeFixture, trackPromise } from '../../../support/intercepting-engine.js'
-import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.js'
+import { SemaphoreImpl } from '../../../../src/synchronizers/semaphore/semaphore.ts'
+import { runtimeFixture, trackPromise } from '../../../support/intercepting-engine.ts'
+import { interceptOnce, replyWith, requestsOf } from '../../../support/interceptors.ts'
 
 it('a semaphore waiter retries with a new request id when the server has cancelled its request, and takes its permits only once', async () => {
   const { clock, engine, runtime } = runtimeFixture()

@@ -1,4 +1,4 @@
-import { isError } from '../../../../util/errors.js'
+import { isError } from '../../../../util/errors.ts'
 
 /** Maps valkey-glide's names for error replies back to the codes that the server sent. */
 const REPLY_CODES: ReadonlyMap<string, string> = new Map([

@@ -1,10 +1,10 @@
-import { GlideConnection, type GlideTarget } from './dedicated-connection.js'
-import type { ChannelKind } from '../adapter.js'
-import type { RespReply } from '../shared/resp.js'
+import { GlideConnection, type GlideTarget } from './dedicated-connection.ts'
+import type { ChannelKind } from '../adapter.ts'
+import type { RespReply } from '../shared/resp.ts'
 import type {
   SubscriberConnectionHandlers,
   SubscriberConnection,
-} from '../../../../engine/subscriptions/subscriber.js'
+} from '../../../../engine/subscriptions/subscriber.ts'
 
 const COMMANDS = {
   channel: ['SUBSCRIBE', 'UNSUBSCRIBE'],

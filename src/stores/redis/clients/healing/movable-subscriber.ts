@@ -1,4 +1,4 @@
-import type { ChannelKind, SubscriberAdapter, SubscriberEvents } from '../adapter.js'
+import type { ChannelKind, SubscriberAdapter, SubscriberEvents } from '../adapter.ts'
 
 /** A subscriber that takes its channels along when the client that it was opened from is replaced. */
 export class MovableSubscriber implements SubscriberAdapter {

@@ -1,5 +1,5 @@
 /** Lets the copies of a client log in with its current password, which the application may rotate at any time. */
-import type { IoredisClient } from './client.js'
+import type { IoredisClient } from './client.ts'
 
 const CREDENTIALS = ['username', 'password', 'sentinelUsername', 'sentinelPassword'] as const
 

@@ -1,4 +1,4 @@
-import type { IoredisClient } from './client.js'
+import type { IoredisClient } from './client.ts'
 
 /** The listeners of each cluster client. The listeners on the client itself are added once, and stay. */
 const listenersByCluster = new WeakMap<IoredisClient, Set<() => void>>()

@@ -1,8 +1,8 @@
-import { systemClock } from '../../../../util/clock.js'
-import { AdapterError } from '../adapter.js'
-import { replyCode, toAdapterError } from '../errors.js'
-import type { IoredisClient } from './client.js'
-import { forEveryNode } from './node-losses.js'
+import { systemClock } from '../../../../util/clock.ts'
+import { AdapterError } from '../adapter.ts'
+import { replyCode, toAdapterError } from '../errors.ts'
+import type { IoredisClient } from './client.ts'
+import { forEveryNode } from './node-losses.ts'
 
 /** How long a refusal stands before SELECT is tried again. An ACL can be changed at any time. */
 const REFUSAL_TTL_MS = 1_000

@@ -1,6 +1,6 @@
-import { onClientEvents } from '../shared/client-events.js'
-import type { IoredisClient } from './client.js'
-import { buildCommand } from './light-command.js'
+import { onClientEvents } from '../shared/client-events.ts'
+import type { IoredisClient } from './client.ts'
+import { buildCommand } from './light-command.ts'
 
 const CLOSE_EVENTS = ['close']
 

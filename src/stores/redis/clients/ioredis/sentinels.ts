@@ -1,8 +1,8 @@
-import type { Host } from '../../../address/syntax.js'
-import { hostAndPort } from '../replies.js'
-import type { SentinelEndpoint } from '../adapter.js'
-import type { IoredisClient } from './client.js'
-import { applyNatMap } from './topology.js'
+import type { Host } from '../../../address/syntax.ts'
+import { hostAndPort } from '../replies.ts'
+import type { SentinelEndpoint } from '../adapter.ts'
+import type { IoredisClient } from './client.ts'
+import { applyNatMap } from './topology.ts'
 
 /** Returns the Sentinels that a client was configured with, or undefined if it has none. */
 export function ioredisSentinels(client: IoredisClient): readonly SentinelEndpoint[] | undefined {

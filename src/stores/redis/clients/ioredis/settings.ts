@@ -1,5 +1,5 @@
-import type { IoredisClient } from './client.js'
-import type { HarmfulClientSetting } from '../adapter.js'
+import type { IoredisClient } from './client.ts'
+import type { HarmfulClientSetting } from '../adapter.ts'
 
 /**
  * The ioredis options that are checked for harmful values. Most of them are not declared in `IoredisOptions`.

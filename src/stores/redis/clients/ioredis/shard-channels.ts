@@ -1,4 +1,4 @@
-import type { IoredisClient } from './client.js'
+import type { IoredisClient } from './client.ts'
 
 /**
  * The sharded subscriptions of one ioredis connection. When the server ends one, ioredis 6 emits `moved`, and older

@@ -1,5 +1,5 @@
-import { afterTick } from '../../../../util/defer.js'
-import type { IoredisClient } from './client.js'
+import { afterTick } from '../../../../util/defer.ts'
+import type { IoredisClient } from './client.ts'
 
 /**
  * The socket is flushed once the buffered commands have this many arguments in total. In a benchmark with 64

@@ -4,8 +4,8 @@
  * closed socket, and they take their replies from the next connection. The application's commands can cause both.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { defaultsToResp3, type NodeRedisClient } from './client.js'
-import { PLAIN_COMMAND } from './options.js'
+import { defaultsToResp3, type NodeRedisClient } from './client.ts'
+import { PLAIN_COMMAND } from './options.ts'
 
 const UNTRUSTED_REPLY =
   'node-redis may have mixed up its replies after a lost connection. If this persists, create a new client, or upgrade to version 6'

@@ -1,7 +1,7 @@
 import { errorMonitor } from 'node:events'
-import { onClientEvents } from '../shared/client-events.js'
-import { isCluster, isPool, isSentinel } from './client.js'
-import type { AnyNodeRedis, NodeRedisClient, NodeRedisCluster, NodeRedisSentinel } from './client.js'
+import { onClientEvents } from '../shared/client-events.ts'
+import { isCluster, isPool, isSentinel } from './client.ts'
+import type { AnyNodeRedis, NodeRedisClient, NodeRedisCluster, NodeRedisSentinel } from './client.ts'
 
 const POOL_EVENTS = [errorMonitor] as const
 /** Early releases of version 5 report a node's error as the cluster's. */

@@ -1,5 +1,5 @@
-import { hasMethods } from '../../../../util/objects.js'
-import { isCluster, isNodeRedis, isPool, isSentinel, type AnyNodeRedis } from './client.js'
+import { hasMethods } from '../../../../util/objects.ts'
+import { isCluster, isNodeRedis, isPool, isSentinel, type AnyNodeRedis } from './client.ts'
 
 /**
  * Whether a client comes from `createMultiDb…` and so fails over between independent databases. Such clients

@@ -1,5 +1,5 @@
-import { isCluster, isSingle } from './client.js'
-import type { AnyNodeRedis, NodeRedisClient, NodeRedisOptions, SendOptions } from './client.js'
+import { isCluster, isSingle } from './client.ts'
+import type { AnyNodeRedis, NodeRedisClient, NodeRedisOptions, SendOptions } from './client.ts'
 
 /**
  * Overrides the application's default command options. Its type mapping would change the replies, and its

@@ -1,7 +1,7 @@
-import { afterTick } from '../../../../util/defer.js'
-import { withCheckedReplyFor } from './checked-replies.js'
-import type { NodeRedisPool } from './client.js'
-import { learnConnectionOptions, PLAIN_COMMAND } from './options.js'
+import { afterTick } from '../../../../util/defer.ts'
+import { withCheckedReplyFor } from './checked-replies.ts'
+import type { NodeRedisPool } from './client.ts'
+import { learnConnectionOptions, PLAIN_COMMAND } from './options.ts'
 
 /** Sends commands over a pool. Those of one tick share a connection, because several would not keep their order. */
 export class PoolSender {

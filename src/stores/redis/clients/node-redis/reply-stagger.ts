@@ -1,4 +1,4 @@
-import { afterEventLoopTurns } from '../../../../util/defer.js'
+import { afterEventLoopTurns } from '../../../../util/defer.ts'
 
 /** A script call with at least this many keys is a batch that takes long enough to be worth overlapping. */
 const MIN_BATCH_KEYS = 16

@@ -1,6 +1,6 @@
-import type { Host } from '../../../address/syntax.js'
-import type { SentinelEndpoint } from '../adapter.js'
-import type { ClusterOptions, NodeRedisSentinel } from './client.js'
+import type { Host } from '../../../address/syntax.ts'
+import type { SentinelEndpoint } from '../adapter.ts'
+import type { ClusterOptions, NodeRedisSentinel } from './client.ts'
 
 /** The options of a Sentinel client that Holdfast reads. */
 interface SentinelOptions extends Pick<ClusterOptions, 'nodeAddressMap'> {

@@ -1,5 +1,5 @@
 import { isProxy } from 'node:util/types'
-import type { NodeRedisClient, SendOptions } from './client.js'
+import type { NodeRedisClient, SendOptions } from './client.ts'
 
 /**
  * The options to send with each command. If the client supports it, `prepared` is a view of the client that

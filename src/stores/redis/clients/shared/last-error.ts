@@ -1,7 +1,7 @@
 import { errorMonitor } from 'node:events'
-import { systemClock } from '../../../../util/clock.js'
-import { isConnectionRefusal, isLoginRefusal, connectionErrorOf } from '../errors.js'
-import { withAdvice } from './advice.js'
+import { systemClock } from '../../../../util/clock.ts'
+import { isConnectionRefusal, isLoginRefusal, connectionErrorOf } from '../errors.ts'
+import { withAdvice } from './advice.ts'
 
 interface ErrorEmitter {
   on(event: string | symbol, listener: (error: unknown) => void): unknown

@@ -1,4 +1,4 @@
-import { defer } from '../../../../util/defer.js'
+import { defer } from '../../../../util/defer.ts'
 
 /** Starts listening for a client's state changes, and returns a function that stops listening. */
 export type AttachListener = (onStateChange: () => void) => () => void

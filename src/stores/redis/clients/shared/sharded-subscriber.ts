@@ -1,10 +1,10 @@
-import { systemClock, type Timer } from '../../../../util/clock.js'
+import { systemClock, type Timer } from '../../../../util/clock.ts'
 import {
   AdapterError,
   type PrimaryLocator,
   type SubscriberEvents,
   type SubscriberAdapter,
-} from '../adapter.js'
+} from '../adapter.ts'
 
 /** What a {@link ShardedSubscriber} needs from an adapter. */
 export interface ShardSource extends PrimaryLocator {

@@ -1,7 +1,7 @@
-import { systemClock } from '../../../../util/clock.js'
-import { toAdapterError } from '../errors.js'
-import { AdapterError, type PrimaryLocator, type RawReply } from '../adapter.js'
-import { slotOf } from '../slot.js'
+import { systemClock } from '../../../../util/clock.ts'
+import { toAdapterError } from '../errors.ts'
+import { AdapterError, type PrimaryLocator, type RawReply } from '../adapter.ts'
+import { slotOf } from '../slot.ts'
 
 const MIN_REFRESH_INTERVAL_MS = 500
 /**

@@ -2,17 +2,17 @@
  * The rule for one address, which applies wherever there is no other witness. Nobody can write off a replica here. But
  * whoever promotes one also moves the address, so a new connection shows whether that has happened.
  */
-import type { InfoFields } from '../../../../engine/facts.js'
-import { listedReplicas, majorityAcks, type ReplicaCounts } from '../../../../engine/replicas.js'
-import { systemClock } from '../../../../util/clock.js'
-import { Connector, whenReady, type Open } from '../../../../util/connector.js'
-import { isError } from '../../../../util/errors.js'
-import { withTimeout } from '../../../../util/timeouts.js'
-import { AdapterError, type ClientAdapter } from '../../clients/adapter.js'
-import { replyCode } from '../../clients/errors.js'
-import { normalise, parseInfoFields } from '../../clients/replies.js'
-import { isRefusal } from '../../clients/shared/connecting.js'
-import { peersToBlockElection } from './witness.js'
+import type { InfoFields } from '../../../../engine/facts.ts'
+import { listedReplicas, majorityAcks, type ReplicaCounts } from '../../../../engine/replicas.ts'
+import { systemClock } from '../../../../util/clock.ts'
+import { Connector, whenReady, type Open } from '../../../../util/connector.ts'
+import { isError } from '../../../../util/errors.ts'
+import { withTimeout } from '../../../../util/timeouts.ts'
+import { AdapterError, type ClientAdapter } from '../../clients/adapter.ts'
+import { replyCode } from '../../clients/errors.ts'
+import { normalise, parseInfoFields } from '../../clients/replies.ts'
+import { isRefusal } from '../../clients/shared/connecting.ts'
+import { peersToBlockElection } from './witness.ts'
 
 /** How long a check of the address is trusted. */
 const ADDRESS_TTL_MS = 4_000

@@ -1,9 +1,9 @@
 /** The witness in a cluster: the other primaries, as `CLUSTER NODES` on this one reports them. */
-import { listedReplicas } from '../../../../engine/replicas.js'
-import { AdapterError, type ClientAdapter } from '../../clients/adapter.js'
-import { withReplyTimeout } from '../../errors.js'
-import { peersToBlockElection, SILENCE_MARGIN_MS } from './witness.js'
-import type { Question, SilentServers, Testimony, Witness } from './witness.js'
+import { listedReplicas } from '../../../../engine/replicas.ts'
+import { AdapterError, type ClientAdapter } from '../../clients/adapter.ts'
+import { withReplyTimeout } from '../../errors.ts'
+import { peersToBlockElection, SILENCE_MARGIN_MS } from './witness.ts'
+import type { Question, SilentServers, Testimony, Witness } from './witness.ts'
 
 /** One line of `CLUSTER NODES`. Its times are on the clock of the node that replied. */
 export interface ClusterNode {

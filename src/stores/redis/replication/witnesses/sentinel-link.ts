@@ -1,7 +1,7 @@
-import type { InfoFields } from '../../../../engine/facts.js'
-import { RENEWAL_STEP, withTimer } from '../../../../util/timeouts.js'
-import type { SentinelEndpoint } from '../../clients/adapter.js'
-import { RespConnection } from '../../clients/shared/resp-connection.js'
+import type { InfoFields } from '../../../../engine/facts.ts'
+import { RENEWAL_STEP, withTimer } from '../../../../util/timeouts.ts'
+import type { SentinelEndpoint } from '../../clients/adapter.ts'
+import { RespConnection } from '../../clients/shared/resp-connection.ts'
 
 /** What one Sentinel knows about a primary, its replicas and the other Sentinels. */
 export interface SentinelView {

@@ -1,11 +1,11 @@
-import type { InfoFields } from '../../../../engine/facts.js'
-import { countReplicas, type ReplicaCounts } from '../../../../engine/replicas.js'
-import { systemClock } from '../../../../util/clock.js'
-import type { ClientAdapter } from '../../clients/adapter.js'
-import { AddressRule } from './address.js'
-import { ClusterWitness } from './cluster.js'
-import { SentinelWitness } from './sentinels.js'
-import { countJoining, type SilentServers, type Testimony, type Witness } from './witness.js'
+import type { InfoFields } from '../../../../engine/facts.ts'
+import { countReplicas, type ReplicaCounts } from '../../../../engine/replicas.ts'
+import { systemClock } from '../../../../util/clock.ts'
+import type { ClientAdapter } from '../../clients/adapter.ts'
+import { AddressRule } from './address.ts'
+import { ClusterWitness } from './cluster.ts'
+import { SentinelWitness } from './sentinels.ts'
+import { countJoining, type SilentServers, type Testimony, type Witness } from './witness.ts'
 
 /** How long the rule for one address stands in for a witness. The period is long because servers log every refusal. */
 const ABSENCE_TTL_MS = 60_000

@@ -2,8 +2,8 @@
  * A witness is whoever decides failovers, and so may write off a missing replica. docs/design/redis-replication.md has
  * the rule, its timing assumptions and the argument for its safety.
  */
-import type { InfoFields } from '../../../../engine/facts.js'
-import type { ReplicaCounts } from '../../../../engine/replicas.js'
+import type { InfoFields } from '../../../../engine/facts.ts'
+import type { ReplicaCounts } from '../../../../engine/replicas.ts'
 
 /**
  * A silent replica is written off once the primary and the voters have been in touch this much later. Those behind one

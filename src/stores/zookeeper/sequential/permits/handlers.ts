@@ -1,8 +1,8 @@
-import type { Delivery } from '../../../../engine/engine.js'
-import type { Handlers, PermitsOperation } from '../../../../engine/operations.js'
-import type { Counters } from '../counters.js'
-import { addToTotal, setTotal, trySetTotal } from './totals.js'
-import type { Permits } from './permits.js'
+import type { Delivery } from '../../../../engine/engine.ts'
+import type { Handlers, PermitsOperation } from '../../../../engine/operations.ts'
+import type { Counters } from '../counters.ts'
+import { addToTotal, setTotal, trySetTotal } from './totals.ts'
+import type { Permits } from './permits.ts'
 
 /** The operations of the permit semaphore, whose permits have ids and leases. */
 export const permitsHandlers: Handlers<

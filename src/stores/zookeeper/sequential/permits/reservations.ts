@@ -1,23 +1,23 @@
-import type { Clock } from '../../../../util/clock.js'
-import { recordSend, type Delivery } from '../../../../engine/delivery.js'
-import { isBefore } from '../../../../engine/model/sequence-queue.js'
+import type { Clock } from '../../../../util/clock.ts'
+import { recordSend, type Delivery } from '../../../../engine/delivery.ts'
+import { isBefore } from '../../../../engine/model/sequence-queue.ts'
 import {
   holdBackLimitMs,
   isBlockedByReservation,
   reserve,
   withElapsedWait,
   type Availability,
-} from '../../../../engine/model/reservation.js'
-import { FREE, type KeyState } from '../../../../engine/model/state.js'
-import type { PermitsAcquire, ReservationReplies, ReservationSet } from '../../../../engine/operations.js'
-import type { LocalQueueEntry } from '../local-entry.js'
-import type { LocalEntries } from '../local-entries.js'
-import type { WakeUpDispatcher } from '../wake-ups.js'
-import type { QueueDependencies } from '../shared.js'
-import { MIN_HOLD_BACK_MS } from '../stalled-readers.js'
-import type { SessionManager } from '../session-manager.js'
-import type { ZnodeSession } from '../../znodes/session.js'
-import type { PermitQueue, StoredReservation } from '../../znodes/reservations.js'
+} from '../../../../engine/model/reservation.ts'
+import { FREE, type KeyState } from '../../../../engine/model/state.ts'
+import type { PermitsAcquire, ReservationReplies, ReservationSet } from '../../../../engine/operations.ts'
+import type { LocalQueueEntry } from '../local-entry.ts'
+import type { LocalEntries } from '../local-entries.ts'
+import type { WakeUpDispatcher } from '../wake-ups.ts'
+import type { QueueDependencies } from '../shared.ts'
+import { MIN_HOLD_BACK_MS } from '../stalled-readers.ts'
+import type { SessionManager } from '../session-manager.ts'
+import type { ZnodeSession } from '../../znodes/session.ts'
+import type { PermitQueue, StoredReservation } from '../../znodes/reservations.ts'
 
 type SetReservationReply = ReservationReplies['reservation.set']
 

@@ -1,7 +1,7 @@
 /** Acquiring a multi-lock with one command, when that command is resent, refused or answered too late. */
 import { expect, it } from 'vitest'
-import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
-import { lockInOtherProcess, runtimeFixture, trackPromise } from '../../../../support/intercepting-engine.js'
+import { MultiLockImpl } from '../../../../../src/locks/multi-lock.ts'
+import { lockInOtherProcess, runtimeFixture, trackPromise } from '../../../../support/intercepting-engine.ts'
 import {
   blockBeforeReply,
   deliverDuplicate,
@@ -9,7 +9,7 @@ import {
   replyWith,
   requestsOf,
   resent,
-} from '../../../../support/interceptors.js'
+} from '../../../../support/interceptors.ts'
 
 function setUp() {
   const fixture = runtimeFixture()

@@ -1,17 +1,17 @@
 /** A multi-lock whose second member is on a slow or failed server. */
 import { expect, it } from 'vitest'
-import { UnavailableError } from '../../../../../src/errors.js'
-import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
-import type { HoldfastOptions } from '../../../../../src/options/options.js'
+import { UnavailableError } from '../../../../../src/errors.ts'
+import { MultiLockImpl } from '../../../../../src/locks/multi-lock.ts'
+import type { HoldfastOptions } from '../../../../../src/options/options.ts'
 import {
   lockInOtherProcess,
   neverReply,
   runtimeFixture,
   trackPromise,
   unavailable,
-} from '../../../../support/intercepting-engine.js'
-import { interceptOnce, requestsOf } from '../../../../support/interceptors.js'
-import { lateGrants, quorumFixture, sleepOn } from '../../../../support/quorum-fixture.js'
+} from '../../../../support/intercepting-engine.ts'
+import { interceptOnce, requestsOf } from '../../../../support/interceptors.ts'
+import { lateGrants, quorumFixture, sleepOn } from '../../../../support/quorum-fixture.ts'
 
 function setUp(options: HoldfastOptions = {}) {
   const limits = { commandTimeout: 1_000, unavailableAfter: 5_000, ...options }

@@ -1,11 +1,11 @@
 /** How the rounds of a multi-lock end when a member is lost, the server refuses, or the caller stops waiting. */
 import { expect, it } from 'vitest'
-import { EngineError, newDelivery } from '../../../../../src/engine/engine.js'
-import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
-import type { AcquireOptions } from '../../../../../src/options/options.js'
-import { pause } from '../../../../../src/util/clock.js'
-import { lockInOtherProcess, runtimeFixture, trackPromise } from '../../../../support/intercepting-engine.js'
-import { interceptOnce, requestsOf } from '../../../../support/interceptors.js'
+import { EngineError, newDelivery } from '../../../../../src/engine/engine.ts'
+import { MultiLockImpl } from '../../../../../src/locks/multi-lock.ts'
+import type { AcquireOptions } from '../../../../../src/options/options.ts'
+import { pause } from '../../../../../src/util/clock.ts'
+import { lockInOtherProcess, runtimeFixture, trackPromise } from '../../../../support/intercepting-engine.ts'
+import { interceptOnce, requestsOf } from '../../../../support/interceptors.ts'
 
 /** Creates a multi-lock whose first round loses `x` while it acquires `y`. */
 function setUpLossInFirstRound() {

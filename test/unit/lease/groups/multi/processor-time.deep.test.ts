@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
-import { runtimeFixture } from '../../../../support/intercepting-engine.js'
-import { startProcessorTimer } from '../../../../support/processor-time.js'
+import { MultiLockImpl } from '../../../../../src/locks/multi-lock.ts'
+import { runtimeFixture } from '../../../../support/intercepting-engine.ts'
+import { startProcessorTimer } from '../../../../support/processor-time.ts'
 
 /** Starts `count` transfers among half as many accounts, and returns the processor time for each. */
 async function costOf(count: number): Promise<number> {

@@ -1,13 +1,13 @@
 /** Multi-lock calls that wait behind another call of the same process. */
 import { expect, it } from 'vitest'
-import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
+import { MultiLockImpl } from '../../../../../src/locks/multi-lock.ts'
 import {
   lockInOtherProcess,
   runtimeFixture,
   trackPromise,
   unavailable,
-} from '../../../../support/intercepting-engine.js'
-import { sleepOn } from '../../../../support/quorum-fixture.js'
+} from '../../../../support/intercepting-engine.ts'
+import { sleepOn } from '../../../../support/quorum-fixture.ts'
 
 it('an aborted multi-lock call rejects with the abort reason, and the next queued call still acquires the locks', async () => {
   const fixture = runtimeFixture()

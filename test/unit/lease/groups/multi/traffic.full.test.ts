@@ -1,18 +1,18 @@
 /** Many multi-lock calls at once, which arrive whether or not earlier ones have ended. */
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { newDelivery } from '../../../../../src/engine/engine.js'
-import { Runtime } from '../../../../../src/lease/runtime.js'
-import type { LockTypeName } from '../../../../../src/lease/targets/lock-type.js'
-import { MultiLockImpl } from '../../../../../src/locks/multi-lock.js'
-import { PlainLeaseLock } from '../../../../../src/locks/single-lock.js'
-import { resolveHoldfastOptions } from '../../../../../src/options/options.js'
+import { newDelivery } from '../../../../../src/engine/engine.ts'
+import { Runtime } from '../../../../../src/lease/runtime.ts'
+import type { LockTypeName } from '../../../../../src/lease/targets/lock-type.ts'
+import { MultiLockImpl } from '../../../../../src/locks/multi-lock.ts'
+import { PlainLeaseLock } from '../../../../../src/locks/single-lock.ts'
+import { resolveHoldfastOptions } from '../../../../../src/options/options.ts'
 import {
   InterceptingEngine,
   runtimeFixture,
   trackPromise,
   type RuntimeFixture,
-} from '../../../../support/intercepting-engine.js'
-import { sleepOn } from '../../../../support/quorum-fixture.js'
+} from '../../../../support/intercepting-engine.ts'
+import { sleepOn } from '../../../../support/quorum-fixture.ts'
 
 // The same jitter in every run.
 beforeEach(() => {

@@ -1,9 +1,9 @@
 /** Which owner a red lock reports as its holder when its servers disagree. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { newDelivery } from '../../../../../src/engine/engine.js'
-import { collectEvents } from '../../../../contract/events.js'
-import { neverReply, trackPromise, unavailable } from '../../../../support/intercepting-engine.js'
-import { quorumFixture, type QuorumFixture } from '../../../../support/quorum-fixture.js'
+import { newDelivery } from '../../../../../src/engine/engine.ts'
+import { collectEvents } from '../../../../contract/events.ts'
+import { neverReply, trackPromise, unavailable } from '../../../../support/intercepting-engine.ts'
+import { quorumFixture, type QuorumFixture } from '../../../../support/quorum-fixture.ts'
 
 /** Returns a red lock whose servers are held by these owners. */
 async function heldBy(owners: readonly string[], leaseMs = 60_000): Promise<QuorumFixture> {

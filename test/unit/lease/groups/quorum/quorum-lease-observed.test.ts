@@ -3,14 +3,14 @@
  * signal aborts.
  */
 import { expect, test } from 'vitest'
-import { ManualClock } from '../../../../../src/util/clock.js'
-import { MemoryStore } from '../../../../../src/stores/memory/store.js'
-import type { Lease } from '../../../../../src/index.js'
-import { HeldLease } from '../../../../../src/lease/hold/lease.js'
-import { Runtime } from '../../../../../src/lease/runtime.js'
-import { RedLockImpl, createQuorumLock } from '../../../../../src/locks/red-lock.js'
-import { resolveHoldfastOptions } from '../../../../../src/options/options.js'
-import { InterceptingEngine } from '../../../../support/intercepting-engine.js'
+import { ManualClock } from '../../../../../src/util/clock.ts'
+import { MemoryStore } from '../../../../../src/stores/memory/store.ts'
+import type { Lease } from '../../../../../src/index.ts'
+import { HeldLease } from '../../../../../src/lease/hold/lease.ts'
+import { Runtime } from '../../../../../src/lease/runtime.ts'
+import { RedLockImpl, createQuorumLock } from '../../../../../src/locks/red-lock.ts'
+import { resolveHoldfastOptions } from '../../../../../src/options/options.ts'
+import { InterceptingEngine } from '../../../../support/intercepting-engine.ts'
 
 test("reading a red lock lease's signal marks its member leases as observed by the application", async () => {
   const clock = new ManualClock()

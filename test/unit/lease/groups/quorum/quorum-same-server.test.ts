@@ -1,8 +1,8 @@
 /** A red lock whose members all use the same server, as is common in development. */
 import { expect, it } from 'vitest'
-import { EngineError, newDelivery } from '../../../../../src/engine/engine.js'
-import type { InterceptingEngine } from '../../../../support/intercepting-engine.js'
-import { lateGrants, quorumFixture } from '../../../../support/quorum-fixture.js'
+import { EngineError, newDelivery } from '../../../../../src/engine/engine.ts'
+import type { InterceptingEngine } from '../../../../support/intercepting-engine.ts'
+import { lateGrants, quorumFixture } from '../../../../support/quorum-fixture.ts'
 
 function gate(): { readonly open: () => void; readonly opened: Promise<void> } {
   let open = (): void => undefined

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import { ManualClock } from '../../../../../src/util/clock.js'
-import { MemoryStore } from '../../../../../src/stores/memory/store.js'
-import { FREE } from '../../../../../src/engine/model/state.js'
-import type { AcquireOptions, Lease } from '../../../../../src/index.js'
-import { Runtime } from '../../../../../src/lease/runtime.js'
-import { RedLockImpl, createQuorumLock } from '../../../../../src/locks/red-lock.js'
-import { resolveHoldfastOptions } from '../../../../../src/options/options.js'
-import { InterceptingEngine, type Interceptor } from '../../../../support/intercepting-engine.js'
+import { ManualClock } from '../../../../../src/util/clock.ts'
+import { MemoryStore } from '../../../../../src/stores/memory/store.ts'
+import { FREE } from '../../../../../src/engine/model/state.ts'
+import type { AcquireOptions, Lease } from '../../../../../src/index.ts'
+import { Runtime } from '../../../../../src/lease/runtime.ts'
+import { RedLockImpl, createQuorumLock } from '../../../../../src/locks/red-lock.ts'
+import { resolveHoldfastOptions } from '../../../../../src/options/options.ts'
+import { InterceptingEngine, type Interceptor } from '../../../../support/intercepting-engine.ts'
 
 const WATCHDOG_MS = 3_000
 const PERIOD_MS = WATCHDOG_MS / 3

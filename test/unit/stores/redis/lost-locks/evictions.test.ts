@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { EvictionMeter, type EvictionVerdict } from '../../../../../src/stores/redis/lost-locks/evictions.js'
+import { EvictionMeter, type EvictionVerdict } from '../../../../../src/stores/redis/lost-locks/evictions.ts'
 
 const FULL_CACHE = {
   run_id: 'a',

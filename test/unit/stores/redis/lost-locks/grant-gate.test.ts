@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { newDelivery } from '../../../../../src/engine/engine.js'
-import type { ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.js'
-import { GrantGate } from '../../../../../src/stores/redis/lost-locks/grant-gate.js'
-import { ServerState } from '../../../../../src/stores/redis/server-state.js'
-import { ManualClock } from '../../../../../src/util/clock.js'
-import { markHandled } from '../../../../faults/support/helpers.js'
+import { newDelivery } from '../../../../../src/engine/engine.ts'
+import type { ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.ts'
+import { GrantGate } from '../../../../../src/stores/redis/lost-locks/grant-gate.ts'
+import { ServerState } from '../../../../../src/stores/redis/server-state.ts'
+import { ManualClock } from '../../../../../src/util/clock.ts'
+import { markHandled } from '../../../../faults/support/helpers.ts'
 
 const ACQUIRE = { op: 'lock.acquire', name: 'a', owner: 'o:1', count: 1, leaseMs: 9_000 } as const
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Restarts } from '../../../../../src/stores/redis/lost-locks/restarts.js'
+import { Restarts } from '../../../../../src/stores/redis/lost-locks/restarts.ts'
 
 /** A reading at the second `at` of a server that started at the second `started`, which also serves as its id. */
 type Sighting = readonly [primary: string, started: number, at: number, fields?: object]

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { newDelivery } from '../../../../../src/engine/engine.js'
-import type { ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.js'
-import { RedisEngine } from '../../../../../src/stores/redis/engine.js'
-import { ManualClock } from '../../../../../src/util/clock.js'
+import { newDelivery } from '../../../../../src/engine/engine.ts'
+import type { ClientAdapter } from '../../../../../src/stores/redis/clients/adapter.ts'
+import { RedisEngine } from '../../../../../src/stores/redis/engine.ts'
+import { ManualClock } from '../../../../../src/util/clock.ts'
 
 test('with acks: 2, a renewal needs both replicas even while the client is on a demoted primary', async () => {
   const adapter: Partial<ClientAdapter> = {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import type { Operation } from '../../../../../src/engine/operations.js'
-import { RecentReleases } from '../../../../../src/stores/redis/replication/recent-releases.js'
-import { ManualClock } from '../../../../../src/util/clock.js'
+import type { Operation } from '../../../../../src/engine/operations.ts'
+import { RecentReleases } from '../../../../../src/stores/redis/replication/recent-releases.ts'
+import { ManualClock } from '../../../../../src/util/clock.ts'
 
 const released = () => Promise.resolve({ outcome: 'released' })
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { loadSqlDriver } from '../../../../../src/stores/sql/clients/connect.js'
+import { loadSqlDriver } from '../../../../../src/stores/sql/clients/connect.ts'
 
 it('loadSqlDriver() gives the command that installs a missing driver, and points to the upgrade steps', async () => {
   const loadMissing = () => Promise.resolve(undefined)

@@ -3,8 +3,8 @@ import { createServer, type AddressInfo } from 'node:net'
 import callbacks from 'mysql2'
 import promises from 'mysql2/promise'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { createHoldfast } from '../../../../../src/index.js'
-import { mysql2Driver } from '../../../../../src/stores/sql/clients/mysql2.js'
+import { createHoldfast } from '../../../../../src/index.ts'
+import { mysql2Driver } from '../../../../../src/stores/sql/clients/mysql2.ts'
 
 it('refuses a PoolCluster and its namespaces, in both forms', () => {
   for (const cluster of [callbacks.createPoolCluster(), promises.createPoolCluster()])

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { PreparedStatements } from '../../../../../src/stores/sql/clients/pg-statements.js'
+import { PreparedStatements } from '../../../../../src/stores/sql/clients/pg-statements.ts'
 
 const refusal = (code: string) => Object.assign(new Error('of the server'), { code })
 

@@ -2,7 +2,7 @@ import { Duplex } from 'node:stream'
 import { TLSSocket } from 'node:tls'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
-import { sqlDriverOf } from '../../../../../src/stores/sql/clients/detect.js'
+import { sqlDriverOf } from '../../../../../src/stores/sql/clients/detect.ts'
 
 // This depends on a private field of Node's, so it needs no server, and runs on every tested version of Node.
 test("a pg.Client's custom stream is found below a TLS socket", () => {

@@ -1,13 +1,13 @@
 /** How Holdfast opens, uses and closes its own SQL connections, tested with a fake driver. */
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { ManualClock } from '../../../../../src/util/clock.js'
-import { abandon, EngineError, newDelivery } from '../../../../../src/engine/engine.js'
+import { ManualClock } from '../../../../../src/util/clock.ts'
+import { abandon, EngineError, newDelivery } from '../../../../../src/engine/engine.ts'
 import type {
   StatementResult,
   SqlConnection,
   SqlDriver,
-} from '../../../../../src/stores/sql/connections/driver.js'
-import { Connections } from '../../../../../src/stores/sql/connections/connections.js'
+} from '../../../../../src/stores/sql/connections/driver.ts'
+import { Connections } from '../../../../../src/stores/sql/connections/connections.ts'
 
 const TIMEOUT_MS = 5_000
 const DONE: StatementResult = { rows: [], count: 1 }

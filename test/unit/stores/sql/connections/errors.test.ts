@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import type { SqlDriver } from '../../../../../src/stores/sql/connections/driver.js'
+import type { SqlDriver } from '../../../../../src/stores/sql/connections/driver.ts'
 import {
   SqlConflict,
   isUsableAfter,
   isRefusedLogin,
   toConnectRefusal,
   toEngineError,
-} from '../../../../../src/stores/sql/connections/errors.js'
+} from '../../../../../src/stores/sql/connections/errors.ts'
 
 type Dialect = SqlDriver['dialect']
 

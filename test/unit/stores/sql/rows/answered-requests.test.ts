@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { RequestRecords } from '../../../../../src/engine/model/request-records.js'
-import { FREE, type KeyState } from '../../../../../src/engine/model/state.js'
-import { AnsweredRequests } from '../../../../../src/stores/sql/rows/answered-requests.js'
+import { RequestRecords } from '../../../../../src/engine/model/request-records.ts'
+import { FREE, type KeyState } from '../../../../../src/engine/model/state.ts'
+import { AnsweredRequests } from '../../../../../src/stores/sql/rows/answered-requests.ts'
 
 const NAME = 'permits'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { ManualClock } from '../../../../../src/util/clock.js'
-import { LockWaits } from '../../../../../src/stores/sql/rows/lock-waits.js'
+import { ManualClock } from '../../../../../src/util/clock.ts'
+import { LockWaits } from '../../../../../src/stores/sql/rows/lock-waits.ts'
 
 function open(connections = 3) {
   const clock = new ManualClock()

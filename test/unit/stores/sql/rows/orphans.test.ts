@@ -1,7 +1,7 @@
 import { afterEach, expect, test, vi } from 'vitest'
-import { FREE, type KeyState } from '../../../../../src/engine/model/state.js'
-import { releaseOrphans } from '../../../../../src/stores/sql/rows/orphans.js'
-import { SnapshotStore } from '../../../../../src/stores/sql/rows/snapshot-store.js'
+import { FREE, type KeyState } from '../../../../../src/engine/model/state.ts'
+import { releaseOrphans } from '../../../../../src/stores/sql/rows/orphans.ts'
+import { SnapshotStore } from '../../../../../src/stores/sql/rows/snapshot-store.ts'
 
 const END_MS = 30_000
 const DEAD_OWNERS = Array.from({ length: 100 }, (_, i) => `dead:${i}`)

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { FREE, type KeyState } from '../../../../../src/engine/model/state.js'
-import { encode } from '../../../../../src/stores/sql/rows/codec.js'
-import { cacheExpiryMs } from '../../../../../src/stores/sql/rows/row-cache.js'
+import { FREE, type KeyState } from '../../../../../src/engine/model/state.ts'
+import { encode } from '../../../../../src/stores/sql/rows/codec.ts'
+import { cacheExpiryMs } from '../../../../../src/stores/sql/rows/row-cache.ts'
 
 const HELD: KeyState = { ...FREE, value: { kind: 'lock', counts: new Map([['me', 1]]) }, expiresAtMs: 30_000 }
 

@@ -1,12 +1,12 @@
 /** A lease counts from `firstSentAtMs`, so that time must never be later than a write that may have taken effect. */
 import { expect, test } from 'vitest'
-import { newDelivery } from '../../../../../src/engine/engine.js'
+import { newDelivery } from '../../../../../src/engine/engine.ts'
 import {
   SendTracker,
   StatementTracker,
   type StatementRole,
-} from '../../../../../src/stores/sql/rows/send-tracker.js'
-import { ManualClock } from '../../../../../src/util/clock.js'
+} from '../../../../../src/stores/sql/rows/send-tracker.ts'
+import { ManualClock } from '../../../../../src/util/clock.ts'
 
 test.for([
   ['keeps the first send time if the earlier write may have taken effect', true, 0],

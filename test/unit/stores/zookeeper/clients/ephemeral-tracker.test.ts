@@ -1,8 +1,8 @@
 import { setImmediate as tick } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { ZooKeeperError } from '../../../../../src/stores/zookeeper/clients/errors.js'
-import { EphemeralTracker } from '../../../../../src/stores/zookeeper/clients/ephemeral-tracker.js'
-import type { MultiOp } from '../../../../../src/stores/zookeeper/clients/session.js'
+import { ZooKeeperError } from '../../../../../src/stores/zookeeper/clients/errors.ts'
+import { EphemeralTracker } from '../../../../../src/stores/zookeeper/clients/ephemeral-tracker.ts'
+import type { MultiOp } from '../../../../../src/stores/zookeeper/clients/session.ts'
 
 const NODE = '/job/lock-0000000007'
 const create = (): MultiOp => ({

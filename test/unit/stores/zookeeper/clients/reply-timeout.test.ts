@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ReplyTimeout } from '../../../../../src/stores/zookeeper/clients/reply-timeout.js'
+import { ReplyTimeout } from '../../../../../src/stores/zookeeper/clients/reply-timeout.ts'
 
 const SESSION_MS = 30_000
 const PING_MS = 2_000

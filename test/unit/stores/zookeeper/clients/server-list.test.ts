@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { ServerList } from '../../../../../src/stores/zookeeper/clients/server-list.js'
-import { simulateEachTest } from '../../../../sim/each-test.js'
-import { NameServer } from '../../../../support/name-server.js'
-import { resolveNames } from '../../../../support/zookeeper/dns.js'
+import { ServerList } from '../../../../../src/stores/zookeeper/clients/server-list.ts'
+import { simulateEachTest } from '../../../../sim/each-test.ts'
+import { NameServer } from '../../../../support/name-server.ts'
+import { resolveNames } from '../../../../support/zookeeper/dns.ts'
 
 const [A, B, C] = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
 const listOf = (...hosts: string[]): ServerList =>

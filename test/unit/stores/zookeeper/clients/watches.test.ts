@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { Watches } from '../../../../../src/stores/zookeeper/clients/watches.js'
+import { Watches } from '../../../../../src/stores/zookeeper/clients/watches.ts'
 
 const noop = (): void => undefined
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import { Deadline } from '../../../../../src/lease/hold/deadline.js'
-import type { ClientSession } from '../../../../../src/stores/zookeeper/clients/client-session.js'
-import { ZnodeSession } from '../../../../../src/stores/zookeeper/znodes/session.js'
-import { ManualClock } from '../../../../../src/util/clock.js'
+import { Deadline } from '../../../../../src/lease/hold/deadline.ts'
+import type { ClientSession } from '../../../../../src/stores/zookeeper/clients/client-session.ts'
+import { ZnodeSession } from '../../../../../src/stores/zookeeper/znodes/session.ts'
+import { ManualClock } from '../../../../../src/util/clock.ts'
 
 it.for([0, 0.01, 0.5])(
   'with a clockDrift of %d, no lease starts after its write, or outlasts the longest one that the write confirms',

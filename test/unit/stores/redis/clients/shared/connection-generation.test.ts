@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { ConnectionGeneration } from '../../../../../../src/stores/redis/clients/shared/connection-generation.js'
+import { ConnectionGeneration } from '../../../../../../src/stores/redis/clients/shared/connection-generation.ts'
 
 it('ConnectionGeneration stays the same until a connection reconnects or is replaced', () => {
   const generation = new ConnectionGeneration(

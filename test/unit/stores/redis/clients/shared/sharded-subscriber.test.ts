@@ -4,13 +4,13 @@ import {
   AdapterError,
   type SubscriberEvents,
   type SubscriberAdapter,
-} from '../../../../../../src/stores/redis/clients/adapter.js'
+} from '../../../../../../src/stores/redis/clients/adapter.ts'
 import {
   ShardedSubscriber,
   type ShardSource,
-} from '../../../../../../src/stores/redis/clients/shared/sharded-subscriber.js'
-import { simulateEachTest } from '../../../../../sim/each-test.js'
-import { eventually } from '../../../../../support/eventually.js'
+} from '../../../../../../src/stores/redis/clients/shared/sharded-subscriber.ts'
+import { simulateEachTest } from '../../../../../sim/each-test.ts'
+import { eventually } from '../../../../../support/eventually.ts'
 
 /** A fake cluster that records which node owns each channel and which channels each node is subscribed to. */
 class FakeCluster implements ShardSource {

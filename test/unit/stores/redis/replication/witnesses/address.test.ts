@@ -1,14 +1,14 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import type { ClientAdapter } from '../../../../../../src/stores/redis/clients/adapter.js'
+import type { ClientAdapter } from '../../../../../../src/stores/redis/clients/adapter.ts'
 import {
   AddressRule,
   judgeAddress,
   type AddressHistory,
-} from '../../../../../../src/stores/redis/replication/witnesses/address.js'
-import { countJoining } from '../../../../../../src/stores/redis/replication/witnesses/witness.js'
-import { systemClock } from '../../../../../../src/util/clock.js'
-import { readingOf, RECORDINGS, type Scene } from './recordings.js'
+} from '../../../../../../src/stores/redis/replication/witnesses/address.ts'
+import { countJoining } from '../../../../../../src/stores/redis/replication/witnesses/witness.ts'
+import { systemClock } from '../../../../../../src/util/clock.ts'
+import { readingOf, RECORDINGS, type Scene } from './recordings.ts'
 
 function judge(
   scene: Scene,

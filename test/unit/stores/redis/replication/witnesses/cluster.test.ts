@@ -5,9 +5,9 @@ import {
   parseClusterNodes,
   ClusterWitness,
   type ClusterNode,
-} from '../../../../../../src/stores/redis/replication/witnesses/cluster.js'
-import { AdapterError, type ClientAdapter } from '../../../../../../src/stores/redis/clients/adapter.js'
-import { readingOf, RECORDINGS, type Scene } from './recordings.js'
+} from '../../../../../../src/stores/redis/replication/witnesses/cluster.ts'
+import { AdapterError, type ClientAdapter } from '../../../../../../src/stores/redis/clients/adapter.ts'
+import { readingOf, RECORDINGS, type Scene } from './recordings.ts'
 
 const nodesOf = ({ replies: [reply = ''] }: Scene) => parseClusterNodes(reply)
 const judge = (scene: Scene) => judgeCluster(nodesOf(scene), { ...readingOf(scene), known: 1 }, 0)

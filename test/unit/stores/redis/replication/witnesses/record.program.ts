@@ -4,12 +4,12 @@
  */
 import { writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { startCluster } from '../../../../../support/cluster.js'
-import { eventuallySlow } from '../../../../../support/eventually.js'
-import { startReplicas, writeThrough } from '../../../../../support/replicas.js'
-import { PRIMARY_NAME, startSentinelGroup } from '../../../../../support/sentinel.js'
-import type { RedisServer } from '../../../../../support/server.js'
-import type { Recording, Scene } from './recordings.js'
+import { startCluster } from '../../../../../support/cluster.ts'
+import { eventuallySlow } from '../../../../../support/eventually.ts'
+import { startReplicas, writeThrough } from '../../../../../support/replicas.ts'
+import { PRIMARY_NAME, startSentinelGroup } from '../../../../../support/sentinel.ts'
+import type { RedisServer } from '../../../../../support/server.ts'
+import type { Recording, Scene } from './recordings.ts'
 
 /** Longer than every margin of the witnesses. */
 const SILENCE_MS = 8_000

@@ -1,12 +1,12 @@
 /** The replies that `record.program.ts` has recorded from real servers. */
 import { readFileSync } from 'node:fs'
-import { countReplicas, type ReplicaCounts } from '../../../../../../src/engine/replicas.js'
-import type { InfoFields } from '../../../../../../src/engine/facts.js'
-import { parseInfoFields } from '../../../../../../src/stores/redis/clients/replies.js'
+import { countReplicas, type ReplicaCounts } from '../../../../../../src/engine/replicas.ts'
+import type { InfoFields } from '../../../../../../src/engine/facts.ts'
+import { parseInfoFields } from '../../../../../../src/stores/redis/clients/replies.ts'
 import {
   parseSentinelView,
   type SentinelView,
-} from '../../../../../../src/stores/redis/replication/witnesses/sentinel-link.js'
+} from '../../../../../../src/stores/redis/replication/witnesses/sentinel-link.ts'
 
 /** A primary's INFO, and the witness's replies at that moment. A Sentinel's replies are JSON with single quotes. */
 export interface Scene {

@@ -1,16 +1,16 @@
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import type { InfoFields } from '../../../../../../src/engine/facts.js'
+import type { InfoFields } from '../../../../../../src/engine/facts.ts'
 import {
   parseSentinelView,
   type SentinelView,
-} from '../../../../../../src/stores/redis/replication/witnesses/sentinel-link.js'
+} from '../../../../../../src/stores/redis/replication/witnesses/sentinel-link.ts'
 import {
   haveSameAuthor,
   isReplaced,
   judgeSentinels,
-} from '../../../../../../src/stores/redis/replication/witnesses/sentinels.js'
-import { readingOf, RECORDINGS, viewOf, type Scene } from './recordings.js'
+} from '../../../../../../src/stores/redis/replication/witnesses/sentinels.ts'
+import { readingOf, RECORDINGS, viewOf, type Scene } from './recordings.ts'
 
 const changed = (fields: InfoFields | undefined, changes: Record<string, string>): InfoFields =>
   new Map([...(fields ?? []), ...Object.entries(changes)])

@@ -1,12 +1,12 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { AdapterError, type ClientAdapter } from '../../../../../../src/stores/redis/clients/adapter.js'
+import { AdapterError, type ClientAdapter } from '../../../../../../src/stores/redis/clients/adapter.ts'
 import {
   SentinelLink,
   type SentinelView,
-} from '../../../../../../src/stores/redis/replication/witnesses/sentinel-link.js'
-import { Successors } from '../../../../../../src/stores/redis/replication/witnesses/successors.js'
-import { systemClock } from '../../../../../../src/util/clock.js'
-import { readingOf, RECORDINGS, viewOf, type Scene } from './recordings.js'
+} from '../../../../../../src/stores/redis/replication/witnesses/sentinel-link.ts'
+import { Successors } from '../../../../../../src/stores/redis/replication/witnesses/successors.ts'
+import { systemClock } from '../../../../../../src/util/clock.ts'
+import { readingOf, RECORDINGS, viewOf, type Scene } from './recordings.ts'
 
 afterEach(() => void vi.restoreAllMocks())
 
