@@ -10,7 +10,7 @@ it('runs the current sources of a program, each with its own import.meta.url', (
   using folder = new TempFolder('holdfast-loader-')
   const [program, dependency] = [join(folder.path, 'main.ts'), join(folder.path, 'value.ts')]
   mkdirSync(join(folder.path, 'node_modules'))
-  writeFileSync(program, "import { value } from './value.js'\nconsole.log(value)")
+  writeFileSync(program, "import { value } from './value.ts'\nconsole.log(value)")
   const run = () => execFileSync(process.execPath, ['--import', TS_LOADER, program], { encoding: 'utf8' })
 
   writeFileSync(dependency, "export const value: string = 'first'")

@@ -1,4 +1,5 @@
-// Runs the examples, each against a fresh server or SQLite file. An example must exit by itself with code 0.
+// Runs the examples as a user does, with plain Node and the built package. Each gets a fresh server or SQLite file, and
+// must exit by itself with code 0.
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -6,7 +7,6 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { startPostgres } from '../../test/support/databases/postgres.ts'
 import { startRedis } from '../../test/support/server.ts'
-import { TS_LOADER } from '../../test/support/ts-loader.ts'
 import { ensureDatabase } from '../servers/databases.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -80,7 +80,7 @@ async function runWithoutServer(file) {
 
 function run(file, variables, cwd = root) {
   const env = { ...process.env, ...variables }
-  const child = spawn(process.execPath, ['--import', TS_LOADER, file], { cwd, env })
+  const child = spawn(process.execPath, [file], { cwd, env })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
   const timer = setTimeout(() => {

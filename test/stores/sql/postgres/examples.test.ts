@@ -1,6 +1,9 @@
 /** The examples that run on a database. */
-import { test } from 'vitest'
+import { beforeAll, test } from 'vitest'
 import { EXAMPLES, needsDatabase, runExample } from '../../../../tools/test/examples.mjs'
+import build from '../../../e2e/package/build.ts'
+
+beforeAll(build, 300_000)
 
 test.for(EXAMPLES.filter((file) => needsDatabase(file)))(
   'the example %s runs and exits with code 0',

@@ -1,6 +1,6 @@
 /**
  * Records what real servers reply in each scene that the witnesses must judge.
- * Usage: HOLDFAST_REDIS_SERVER=PATH npx tsx test/unit/stores/redis/replication/witnesses/record.program.ts NAME
+ * Usage: HOLDFAST_REDIS_SERVER=PATH node test/unit/stores/redis/replication/witnesses/record.program.ts NAME
  */
 import { writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
