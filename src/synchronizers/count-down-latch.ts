@@ -5,14 +5,7 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.ts'
 import { checkInteger } from '../options/option-checks.ts'
 import { resolveWaitOptions, type WaitOptions } from '../options/options.ts'
 import { LatchQueue, LatchCall } from '../lease/waiting/latch-queue.ts'
-import {
-  queryTarget,
-  requestChange,
-  newRequest,
-  type RequestIdentity,
-  type Send,
-  type RequestTarget,
-} from '../lease/commands/request.ts'
+import { queryTarget, requestChange, newRequest, type RequestTarget } from '../lease/commands/request.ts'
 import { resolveTtlMs, type TrySetOptions } from './call-arguments.ts'
 import { printAs } from '../util/print-as.ts'
 import { checkArguments, checkNoExtraArgument } from '../options/extra-arguments.ts'
@@ -111,33 +104,23 @@ export class CountDownLatchImpl implements CountDownLatch {
     checkNoExtraArgument('trySetCount', extraArgument)
     const checkedCount = checkInteger(count, 'count', 0)
     const ttlMs = resolveTtlMs('trySetCount', options)
-    const requestIdentity = newRequest(this.#runtime, this.#requestTarget)
-    const { outcome } = await this.#applyChange(requestIdentity, (delivery, sendOptions) =>
-      this.#runtime.commands.send(
-        { op: 'latch.set', ...requestIdentity, count: checkedCount, ttlMs },
-        delivery,
-        sendOptions,
-      ),
-    )
+    const request = newRequest(this.#runtime, this.#requestTarget)
+    const operation = { op: 'latch.set', ...request, count: checkedCount, ttlMs } as const
+    const { outcome } = await requestChange(this.#runtime, this.#requestTarget, { operation })
     this.#reportIfPublishFailed(outcome)
     return outcome !== 'kept'
   }
 
   async countDown(): Promise<number> {
-    const requestIdentity = newRequest(this.#runtime, this.#requestTarget)
-    const reply = await this.#applyChange(requestIdentity, (delivery, sendOptions) =>
-      this.#runtime.commands.send({ op: 'latch.countDown', ...requestIdentity }, delivery, sendOptions),
-    )
+    const operation = { op: 'latch.countDown', ...newRequest(this.#runtime, this.#requestTarget) } as const
+    const reply = await requestChange(this.#runtime, this.#requestTarget, { operation })
     this.#reportIfPublishFailed(reply.outcome)
     return reply.outcome === 'counted' ? reply.left : 0
   }
 
   async getCount(): Promise<number> {
-    const { commands } = this.#runtime
-    const { name } = this.#requestTarget
-    const reply = await queryTarget(this.#runtime, this.#requestTarget, (delivery, sendOptions) =>
-      commands.send({ op: 'latch.inspect', name }, delivery, sendOptions),
-    )
+    const operation = { op: 'latch.inspect', name: this.#requestTarget.name } as const
+    const reply = await queryTarget(this.#runtime, this.#requestTarget, { operation })
     return reply.outcome === 'counted' ? Math.max(reply.count, 0) : 0
   }
 
@@ -158,10 +141,8 @@ export class CountDownLatchImpl implements CountDownLatch {
   }
 
   async delete(): Promise<boolean> {
-    const requestIdentity = newRequest(this.#runtime, this.#requestTarget)
-    const { outcome } = await this.#applyChange(requestIdentity, (delivery, sendOptions) =>
-      this.#runtime.commands.send({ op: 'latch.delete', ...requestIdentity }, delivery, sendOptions),
-    )
+    const operation = { op: 'latch.delete', ...newRequest(this.#runtime, this.#requestTarget) } as const
+    const { outcome } = await requestChange(this.#runtime, this.#requestTarget, { operation })
     this.#reportIfPublishFailed(outcome)
     return outcome !== 'missing'
   }
@@ -186,24 +167,11 @@ export class CountDownLatchImpl implements CountDownLatch {
 
   #getWaiterQueue(): LatchQueue {
     const runtime = this.#runtime
-    const { name } = this.#requestTarget
-    return runtime.sharedQueue(`latch ${name}`, (onEmpty) => {
-      const topic = { family: 'latch', name } as const
-      const readCount: CountReader = (delivery, sendOptions) =>
-        runtime.commands.send({ op: 'latch.inspect', name }, delivery, sendOptions)
-      return new LatchQueue(runtime, { subject: this.#requestTarget, topic, readCount, onEmpty })
-    })
-  }
-
-  #applyChange<Reply extends { readonly outcome: string }>(
-    requestIdentity: RequestIdentity,
-    send: Send<Reply>,
-  ): Promise<Exclude<Reply, { readonly outcome: 'wrongType' | 'dead' }>> {
-    return requestChange(this.#runtime, this.#requestTarget, {
-      send,
-      undo: (delivery, sendOptions) =>
-        this.#runtime.commands.send({ op: 'latch.cancel', ...requestIdentity }, delivery, sendOptions),
-    })
+    const subject = this.#requestTarget
+    return runtime.sharedQueue(
+      `latch ${subject.name}`,
+      (onEmpty) => new LatchQueue(runtime, subject, onEmpty),
+    )
   }
 
   #reportIfPublishFailed(outcome: string): void {
@@ -212,5 +180,3 @@ export class CountDownLatchImpl implements CountDownLatch {
 }
 
 printAs(CountDownLatchImpl.prototype, 'CountDownLatch', ({ name }) => ({ name }))
-
-type CountReader = ConstructorParameters<typeof LatchQueue>[1]['readCount']

@@ -1,5 +1,12 @@
 import { EngineError, newDelivery, type Delivery } from '../../engine/engine.ts'
-import type { WrongTypeReply } from '../../engine/operations.ts'
+import type {
+  LatchOperation,
+  PermitsOperation,
+  ReplyOf,
+  SemaphoreEnd,
+  SemaphoreOperation,
+  WrongTypeReply,
+} from '../../engine/operations.ts'
 import { REQUEST_TTL_MS } from '../../engine/operations/semaphore.ts'
 import { ClosedError, WrongTypeError } from '../../errors.ts'
 import type { CommandOptions } from './commands.ts'
@@ -120,25 +127,48 @@ export class RetriedRequest<R> {
   }
 }
 
+type CounterOperation = Exclude<
+  SemaphoreOperation | PermitsOperation | LatchOperation,
+  { readonly op: 'permits.renew' }
+>
+
+/** An operation that changes a counter under a request id. */
+export type Change = Extract<CounterOperation, { readonly request: string }>
+
+/** The replies to an operation that do not become errors. */
+export type Answer<O extends CounterOperation> = Exclude<
+  ReplyOf<O>,
+  { readonly outcome: 'wrongType' | 'dead' }
+>
+
+interface Request<O> {
+  readonly operation: O
+  /** Called before each attempt. */
+  readonly onSend?: (delivery: Delivery) => void
+}
+
 /**
- * Requests a change that is applied at most once. If the outcome is unknown, `undo` runs in the background:
- * it reverts what it can, and makes the server refuse late duplicates of the request.
+ * Requests a change that is applied at most once. If the outcome is unknown, it is undone in the background:
+ * that reverts what it can, and makes the server refuse late duplicates of the request.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
-export async function requestChange<R extends { readonly outcome: string }>(
+export async function requestChange<O extends Change>(
   runtime: CallRuntime,
   target: RequestTarget,
-  request: { readonly send: Send<R>; readonly undo: Send<unknown> },
-): Promise<Exclude<R, { readonly outcome: 'wrongType' | 'dead' }>> {
+  { operation, onSend }: Request<O>,
+): Promise<Answer<O>> {
   const { clock, commands } = runtime
   if (runtime.closed) throw new ClosedError(target.displayName)
-  const retriedRequest = new RetriedRequest(runtime, request.send)
+  const retriedRequest = new RetriedRequest(runtime, (delivery, options) => {
+    onSend?.(delivery)
+    return commands.send(operation, delivery, options)
+  })
   runtime.beginRelease()
   try {
     return checkReply(target, await retriedRequest.sendUntil(clock.now() + commands.timeoutMs, true))
   } catch (error) {
     if (!(error instanceof EngineError)) throw error
-    if (retriedRequest.outcomeUnknown) undoInBackground(runtime, target, request.undo)
+    if (retriedRequest.outcomeUnknown) undoInBackground(runtime, target, operation.request)
     throw toUnavailableError(error, target.displayName, target.noun)
   } finally {
     runtime.endRelease()
@@ -149,7 +179,12 @@ export async function requestChange<R extends { readonly outcome: string }>(
  * Reverts, in the background, a request that the server may have applied although no reply arrived. It also
  * makes the server refuse delayed copies of that request.
  */
-export function undoInBackground(runtime: CallRuntime, target: RequestTarget, send: Send<unknown>): void {
+export function undoInBackground(runtime: CallRuntime, target: RequestTarget, request: string): void {
+  const undo =
+    target.noun === 'Latch'
+      ? ({ op: 'latch.cancel', name: target.name, request, requestMs: REQUEST_TTL_MS } as const)
+      : endOperation(target, request)
+  const send: Send<unknown> = (delivery, options) => runtime.commands.send(undo, delivery, options)
   runtime.compensations.background(
     target.displayName,
     'A request has an unknown outcome; undoing it in the background',
@@ -159,16 +194,25 @@ export function undoInBackground(runtime: CallRuntime, target: RequestTarget, se
 }
 
 /**
+ * Builds the operation that releases a semaphore's permits. If `permits` is 0, it instead cancels the original
+ * request, and undoes any change that the request made.
+ */
+export function endOperation({ name }: RequestTarget, request: string, permits = 0): SemaphoreEnd {
+  return { op: 'semaphore.end', name, request, permits, requestMs: REQUEST_TTL_MS }
+}
+
+/**
  * Runs a read-only request, retrying for at most `commandTimeout`.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
-export async function queryTarget<R extends { readonly outcome: string }>(
+export async function queryTarget<O extends CounterOperation>(
   runtime: CallRuntime,
   target: RequestTarget,
-  send: Send<R>,
-): Promise<Exclude<R, { readonly outcome: 'wrongType' | 'dead' }>> {
-  if (runtime.closed) throw new ClosedError(target.displayName)
-  return checkReply(target, await runtime.commands.untilAnswered(send, target.displayName, target.noun))
+  { operation, onSend }: Request<O>,
+): Promise<Answer<O>> {
+  const { displayName, noun } = target
+  if (runtime.closed) throw new ClosedError(displayName)
+  return checkReply(target, await runtime.commands.query(operation, displayName, { noun, onSend }))
 }
 
 /** Creates the error for a semaphore or latch whose key in the store contains data of another type. */

@@ -130,10 +130,7 @@ export class RequestRecord {
   ): EngineError {
     if (operation.op === 'latch.inspect' || !wasSent)
       return new EngineError(message, { kind, cause, outcome: 'not-applied' })
-    const { name, request, requestMs } = operation
-    undoInBackground(this.#runtime, this.#latch, (delivery, options) =>
-      this.#runtime.commands.send({ op: 'latch.cancel', name, request, requestMs }, delivery, options),
-    )
+    undoInBackground(this.#runtime, this.#latch, operation.request)
     return new EngineError(message, { kind, cause, outcome: 'unknown' })
   }
 }

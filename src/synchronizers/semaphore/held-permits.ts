@@ -1,14 +1,13 @@
 import { events, type GiveBackOutcome } from '../../diagnostics.ts'
 import { reportIfPublishRefused } from '../../lease/commands/call-events.ts'
 import type { SemaphoreEndReply } from '../../engine/operations.ts'
-import { REQUEST_TTL_MS } from '../../engine/operations/semaphore.ts'
 import type { UnleasedPermits } from '../../lease/hold/open-permits.ts'
 import { returnFrame, takeFrame, type HolderFrame } from '../../lease/commands/holder-frame.ts'
 import type { CallbackTraits } from '../../lease/hold/lease.ts'
 import { SITE_NOT_CAPTURED, type CallSite } from '../../lease/commands/call-sites.ts'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.ts'
 import type { RunnableLease } from '../../locks/run-with-lease.ts'
-import { RetriedRequest, type Send, type RequestTarget } from '../../lease/commands/request.ts'
+import { endOperation, RetriedRequest, type RequestTarget } from '../../lease/commands/request.ts'
 import { printAs } from '../../util/print-as.ts'
 
 /** How long a release is retried in the background while the server is unreachable. */
@@ -162,7 +161,10 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   async #sendRelease(): Promise<GiveBackOutcome> {
     const runtime = this.#runtime
     const { clock, commands } = runtime
-    const retriedRelease = new RetriedRequest(runtime, buildReleaseCommand(runtime, this.#acquiredPermits))
+    const operation = endOperation(this.#acquiredPermits.subject, this.request, this.permits)
+    const retriedRelease = new RetriedRequest(runtime, (delivery, options) =>
+      commands.send(operation, delivery, options),
+    )
     runtime.beginRelease()
     try {
       return toReleaseOutcome(
@@ -184,22 +186,6 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
 }
 
 printAs(HeldPermits.prototype, 'SemaphoreGrant', (grant) => grant.toJSON())
-
-/**
- * Builds the command that releases permits. If `permits` is 0, the command instead cancels the original
- * request, and undoes any change that the request made.
- */
-export function buildReleaseCommand(
-  { commands }: LockRuntime,
-  { subject: { name }, request, permits }: AcquiredPermits,
-): Send<SemaphoreEndReply> {
-  return (delivery, sendOptions) =>
-    commands.send(
-      { op: 'semaphore.end', name, request, permits, requestMs: REQUEST_TTL_MS },
-      delivery,
-      sendOptions,
-    )
-}
 
 function toReleaseOutcome(displayName: string, { outcome }: SemaphoreEndReply): GiveBackOutcome {
   reportIfPublishRefused(displayName, 'the release', outcome)
