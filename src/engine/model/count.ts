@@ -2,9 +2,9 @@
  * The state that the semaphores and the latch share: an integer counter without owners, and an idempotency record for
  * each request that changed it.
  */
-import type { CountReply, AlreadyEndedReply, WrongTypeReply } from '../operations.ts'
+import type { AlreadyEndedReply, WrongTypeReply } from '../operations.ts'
 import { RequestRecords } from './request-records.ts'
-import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.ts'
+import type { KeyState } from './state.ts'
 
 /** The reply when the name holds another type of object or unrelated data. */
 export const WRONG_TYPE: WrongTypeReply = { outcome: 'wrongType' }
@@ -70,12 +70,4 @@ export function parseRecordedAmount(result: string | undefined): number | undefi
 /** Whether a value is within the range of a counter: the safe integers. */
 export function isCounterValue(count: number): boolean {
   return Number.isSafeInteger(count)
-}
-
-/** Reads the counter. */
-export function inspect(storedState: KeyState, nowMs: number): Transition<CountReply> {
-  const state = withoutExpired(storedState, nowMs)
-  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
-  const count = countOf(state)
-  return withoutWake(state, count === undefined ? { outcome: 'missing' } : { outcome: 'counted', count })
 }

@@ -165,21 +165,15 @@ export function skip(
   clocks: FairClocks & { readonly isSubscribed: (owner: string) => boolean },
 ): Transition<FairSkipReply> {
   const state = withoutExpired(storedState, clocks.nowMs)
-  const { owners, deadlines } = queueOf(state)
-  if (state.value !== undefined || owners[0] !== owner) return withoutWake(state, { outcome: 'kept' })
+  const queue = queueOf(state)
+  if (state.value !== undefined || queue.owners[0] !== owner) return withoutWake(state, { outcome: 'kept' })
   const [client = ''] = owner.split(':', 1)
-  const firstLiveIndex = owners.findIndex(
+  const liveQueue = dropUntil(
+    queue,
     (queuedOwner) => queuedOwner.split(':', 1)[0] !== client || clocks.isSubscribed(queuedOwner),
   )
-  const deadWaiterCount = firstLiveIndex === -1 ? owners.length : firstLiveIndex
-  if (deadWaiterCount === 0) return { state, reply: { outcome: 'kept' }, wake: { hint: 'one', owner } }
-  const remainingDeadlines = new Map(deadlines)
-  for (const queuedOwner of owners.slice(0, deadWaiterCount)) remainingDeadlines.delete(queuedOwner)
-  const updatedState = withQueue(state, {
-    owners: owners.slice(deadWaiterCount),
-    deadlines: remainingDeadlines,
-  })
-  return wakeHead({ state: updatedState, reply: { outcome: 'skipped' }, wake: false }, clocks)
+  if (liveQueue === queue) return { state, reply: { outcome: 'kept' }, wake: { hint: 'one', owner } }
+  return wakeHead({ state: withQueue(state, liveQueue), reply: { outcome: 'skipped' }, wake: false }, clocks)
 }
 
 /**
@@ -218,14 +212,21 @@ function dropExpiredHeads(
   clocks: FairClocks,
   callingOwner?: string,
 ): { readonly queue: FairQueue; readonly changed: boolean } {
-  const firstLiveIndex = queue.owners.findIndex(
+  const liveQueue = dropUntil(
+    queue,
     (owner) => owner === callingOwner || entryTtlOf(queue, owner, clocks) > 0,
   )
+  return { queue: liveQueue, changed: liveQueue !== queue }
+}
+
+/** Removes the waiters before the first live one. Returns the same queue if there are none. */
+function dropUntil(queue: FairQueue, isLive: (owner: string) => boolean): FairQueue {
+  const firstLiveIndex = queue.owners.findIndex(isLive)
   const deadWaiterCount = firstLiveIndex === -1 ? queue.owners.length : firstLiveIndex
-  if (deadWaiterCount === 0) return { queue, changed: false }
+  if (deadWaiterCount === 0) return queue
   const deadlines = new Map(queue.deadlines)
   for (const owner of queue.owners.slice(0, deadWaiterCount)) deadlines.delete(owner)
-  return { queue: { owners: queue.owners.slice(deadWaiterCount), deadlines }, changed: true }
+  return { owners: queue.owners.slice(deadWaiterCount), deadlines }
 }
 
 /**

@@ -29,6 +29,7 @@ import type {
   RenewResult,
   WriteAcquire,
 } from '../operations.ts'
+import { notHeldReply } from './lock.ts'
 import { FREE_LOCK_AVAILABILITY, isBlockedByReservation, RESERVED } from './reservation.ts'
 import {
   withoutExpired,
@@ -227,7 +228,8 @@ export function writeAcquire(
     isBlockedByWaitlist(state, operation)
   )
     return withoutWake(state, RESERVED)
-  const acquiredState = { ...state, value: writeLockValue(writer), expiresAtMs: nowMs + leaseMs }
+  const writeValue: ReadWriteValue = { kind: 'read-write', mode: 'write', counts: new Map([[writer, 1]]) }
+  const acquiredState = { ...state, value: writeValue, expiresAtMs: nowMs + leaseMs }
   return { state: acquiredState, reply: { outcome: 'granted' }, wake: false }
 }
 
@@ -342,10 +344,6 @@ function countsOf(state: KeyState): ReadWriteValue['counts'] {
   return valueOf(state)?.counts ?? EMPTY_HOLD_COUNTS
 }
 
-function writeLockValue(writer: string): ReadWriteValue {
-  return { kind: 'read-write', mode: 'write', counts: new Map([[writer, 1]]) }
-}
-
 function isReader(state: KeyState, field: string): boolean {
   return !isWriter(field) && (valueOf(state)?.mode === 'read' || !field.endsWith(':00'))
 }
@@ -379,10 +377,6 @@ function busyReply(state: KeyState, value: ReadWriteValue, nowMs: number): Acqui
 
 function inspectReply(state: KeyState, holders: ReadonlyMap<string, number>, nowMs: number): InspectReply {
   return holders.size === 0 ? { outcome: 'free' } : { outcome: 'held', ttlMs: ttlOf(state, nowMs), holders }
-}
-
-function notHeldReply(state: KeyState): { readonly outcome: 'gone' } | { readonly outcome: 'taken' } {
-  return state.value === undefined ? { outcome: 'gone' } : { outcome: 'taken' }
 }
 
 function extendedExpiry(currentMs: number, requestedMs: number): number {

@@ -28,7 +28,6 @@ import type {
   SemaphoreSet,
   SetReply,
 } from '../operations.ts'
-import * as counts from './count.ts'
 import {
   parseRecordedAmount,
   countOf,
@@ -115,7 +114,7 @@ export function end(
   const result = recordedResult(state, operation)
   if (result === 'ended') return withoutWake(state, { outcome: 'released' })
   if (result === 'gone') return withoutWake(state, { outcome: 'gone' })
-  const appliedAmount = result === undefined ? undefined : parseRecordedAmount(result)
+  const appliedAmount = parseRecordedAmount(result)
   const permitsToReturn = appliedAmount === undefined ? operation.permits : 0 - appliedAmount
   const endedState = withRecord(state, operation, { result: 'ended', nowMs })
   if (permitsToReturn === 0) return withoutWake(endedState, { outcome: 'marked' })
@@ -213,7 +212,10 @@ export function remove(
 
 /** Reads the number of free permits. */
 export function inspect(storedState: KeyState, _operation: object, nowMs: number): Transition<CountReply> {
-  return counts.inspect(storedState, nowMs)
+  const state = withoutExpired(storedState, nowMs)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
+  const count = countOf(state)
+  return withoutWake(state, count === undefined ? { outcome: 'missing' } : { outcome: 'counted', count })
 }
 
 // Builds a wake-up message that carries the number of free permits. A negative number is sent as 0, because

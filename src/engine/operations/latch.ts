@@ -1,6 +1,6 @@
 /** The operations of the count-down latch. It is stored as a counter, and is open if the counter is missing or zero. */
 import type { WrongTypeReply } from './common.ts'
-import type { AlreadyEndedReply, IdempotentOperation, SetReply } from './semaphore.ts'
+import type { AlreadyEndedReply, IdempotentOperation, SemaphoreDeleteReply, SetReply } from './semaphore.ts'
 
 /** How long the store keeps the last release request of a lock. */
 export const RELEASE_REQUEST_TTL_MS = 300_000
@@ -63,12 +63,7 @@ export type LatchCancelReply =
   | WrongTypeReply
 
 /** The reply to `latch.delete`. */
-export type LatchDeleteReply =
-  | { readonly outcome: 'deleted' }
-  | { readonly outcome: 'unannounced' }
-  | { readonly outcome: 'missing' }
-  | AlreadyEndedReply
-  | WrongTypeReply
+export type LatchDeleteReply = SemaphoreDeleteReply
 
 /**
  * The reply to `latch.inspect`. `ttlMs` is -1 if the count has no TTL, or the user may not read it. `round` is an id that

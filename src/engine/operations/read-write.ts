@@ -15,8 +15,7 @@ import type {
   RenewReply,
   Reservable,
 } from './common.ts'
-import type { LowerHoldCountRequest } from './lock.ts'
-import type { Waitlisted } from './waitlist.ts'
+import type { LockAcquire, LowerHoldCountRequest } from './lock.ts'
 
 /** Acquires the lock for reading. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface ReadAcquire extends Reservable {
@@ -38,13 +37,7 @@ export interface ReadAcquire extends Reservable {
 }
 
 /** Acquires the lock for writing. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
-export interface WriteAcquire extends Reservable, Waitlisted {
-  readonly op: 'write.acquire'
-  readonly name: string
-  readonly owner: string
-  readonly count: number
-  readonly leaseMs: number
-}
+export type WriteAcquire = LockAcquire<'write.acquire'>
 
 /** Any operation on a read/write lock. Owners are given without the `:write` suffix that a writer has in Redis. */
 export type ReadWriteOperation =
