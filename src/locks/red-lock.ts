@@ -141,11 +141,6 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     return acquireQuorum(this.runtime, this.#config, { options: this.resolveOptions(options, isTryCall) })
   }
 
-  get #quorumInfo(): { readonly displayName: string; readonly quorum: number; readonly size: number } {
-    const { displayName, quorum, members } = this.#config
-    return { displayName, quorum, size: members.length }
-  }
-
   /**
    * Whether `predicate` is true on a majority of members. Settles as soon as the result is certain.
    * @throws QuorumError
@@ -162,7 +157,7 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
         else if (answers.length === members.length)
           reject(
             createQuorumError(
-              this.#quorumInfo,
+              this.#config,
               answers.filter((entry) => typeof entry === 'object'),
             ),
           )
@@ -193,6 +188,6 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     const failures = results.flatMap((result, memberIndex): MemberResult[] =>
       result.status === 'rejected' ? [{ member: memberIndex, outcome: 'error', error: result.reason }] : [],
     )
-    throw createQuorumError(this.#quorumInfo, failures)
+    throw createQuorumError(this.#config, failures)
   }
 }

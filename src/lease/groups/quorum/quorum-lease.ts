@@ -210,8 +210,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold, Recoverab
     const results = await this.#runOnMajority((vote) => vote.ensureTtl(minTtlMs))
     if (results !== undefined) {
       this.assertLive()
-      const memberCount = this.#config.lock.members.length
-      throw createQuorumError({ displayName: this.lock, quorum: this.quorum, size: memberCount }, results)
+      throw createQuorumError(this.#config.lock, results)
     }
   }
 

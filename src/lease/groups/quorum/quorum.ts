@@ -80,14 +80,10 @@ export function mostFrequentOwner(owners: readonly (string | undefined)[]): {
  * member's own error.
  */
 export function createQuorumError(
-  {
-    displayName,
-    quorum,
-    size,
-  }: { readonly displayName: string; readonly quorum: number; readonly size: number },
+  { displayName, quorum, members }: QuorumLockConfig,
   results: readonly MemberResult[],
 ): Error {
   const failedResult = results.find((result) => result.outcome === 'error')
-  if (size === 1 && isError(failedResult?.error)) return failedResult.error
+  if (members.length === 1 && isError(failedResult?.error)) return failedResult.error
   return new QuorumError(displayName, quorum, results)
 }
