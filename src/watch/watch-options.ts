@@ -7,6 +7,7 @@ import {
   assertString,
   checkAbortSignal,
   checkDuration,
+  checkKeyword,
   rejectUnknownKeys,
 } from '../options/option-checks.ts'
 import { describeValue } from '../util/errors.ts'
@@ -110,7 +111,7 @@ export function resolveWatchOptions(options: WatchOptions = {}): ResolvedWatchOp
     onExpire: checkCallbacksOption(options.onExpire, 'onExpire'),
     onError: checkCallbacksOption(options.onError, 'onError'),
     intervalMs: options.interval === undefined ? 1_000 : checkInterval(options.interval),
-    notifications: checkNotificationsOption(options.notifications),
+    notifications: checkKeyword(options.notifications, 'notifications', ['auto', 'off']) ?? 'auto',
     exactBytes: checkDuration(options.exactUpTo, 'exactUpTo', { min: 0, max: MAX_OPTION_VALUE }) ?? 65_536,
     buffer: checkDuration(options.buffer, 'buffer', { min: 1, max: MAX_OPTION_VALUE }) ?? 1_000,
     signal: options.signal === undefined ? undefined : checkAbortSignal(options.signal),
@@ -133,7 +134,7 @@ export function resolveWatchKeys(keys: WatchKeys): string | readonly string[] {
   if (typeof keys === 'string') return [checkKey(keys)]
   if (isList(keys)) {
     if (keys.length === 0) throw new RangeError('There must be at least one key to watch')
-    return [...new Set(keys.map(checkKey))]
+    return [...new Set(keys.map((key) => checkKey(key)))]
   }
   if (typeof keys !== 'object' || (keys as object | null) === null)
     throw new TypeError(`What is watched must be a key, keys or { pattern }, but is ${describeValue(keys)}`)
@@ -149,13 +150,12 @@ function isList(keys: WatchKeys): keys is readonly string[] {
   return Array.isArray(keys)
 }
 
-function checkKey(value: unknown, label: unknown = 'A key'): string {
-  const errorLabel = typeof label === 'string' ? label : 'A key'
-  assertString(value, errorLabel)
-  if (value.length === 0) throw new RangeError(`${errorLabel} must not be empty`)
+function checkKey(value: unknown, label = 'A key'): string {
+  assertString(value, label)
+  if (value.length === 0) throw new RangeError(`${label} must not be empty`)
   if (!value.isWellFormed())
     throw new RangeError(
-      `${errorLabel} must be valid Unicode, but ${JSON.stringify(abbreviate(value))} has a lone surrogate`,
+      `${label} must be valid Unicode, but ${JSON.stringify(abbreviate(value))} has a lone surrogate`,
     )
   warnOfInvisibleCharacter(value)
   return value
@@ -165,12 +165,6 @@ function checkCallbacksOption<F>(value: F | readonly F[] | undefined, optionName
   if (value === undefined) return []
   const callbacks: readonly F[] = Array.isArray(value) ? (value as readonly F[]) : [value as F]
   return callbacks.map((callback) => checkFunction(callback, optionName))
-}
-
-function checkNotificationsOption(value: unknown): 'auto' | 'off' {
-  if (value === undefined || value === 'auto') return 'auto'
-  if (value === 'off') return 'off'
-  throw new TypeError(`notifications must be 'auto' or 'off', but is ${describeValue(value)}`)
 }
 
 function checkLockOption(value: unknown): ExclusiveLock {
