@@ -6,6 +6,11 @@ interface PendingNextCall {
   reject(reason: Error): void
 }
 
+interface IteratorHooks {
+  onWaitingChange(): void
+  onReturn(iterator: ChangeIterator): void
+}
+
 /** How a watch or an iterator ended: normally, or with a reason to reject with. */
 export type EndState = { readonly reason: unknown } | 'done'
 
@@ -15,25 +20,16 @@ const DONE_RESULT: IteratorResult<Change, undefined> = { done: true, value: unde
 export class ChangeIterator implements AsyncIterableIterator<Change> {
   readonly #buffer: ChangeBuffer
   readonly #pendingNextCalls: PendingNextCall[] = []
-  readonly #onWaitingChange: () => void
-  readonly #onReturn: (iterator: ChangeIterator) => void
+  readonly #hooks: IteratorHooks
   #endState: EndState | undefined
 
   /**
    * Creates an iterator that buffers up to `bufferLimit` changes. The `onWaitingChange` hook is called when a
    * `next()` call starts or stops waiting. The `onReturn` hook is called when the `for await` loop exits.
    */
-  constructor(
-    bufferLimit: number,
-    hooks: { onWaitingChange(): void; onReturn(iterator: ChangeIterator): void },
-  ) {
+  constructor(bufferLimit: number, hooks: IteratorHooks) {
     this.#buffer = new ChangeBuffer(bufferLimit)
-    this.#onWaitingChange = () => {
-      hooks.onWaitingChange()
-    }
-    this.#onReturn = (iterator) => {
-      hooks.onReturn(iterator)
-    }
+    this.#hooks = hooks
   }
 
   /** Whether a `next()` call is waiting for a change. */
@@ -52,7 +48,7 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
       return
     }
     nextCall.resolve({ done: false, value: change })
-    this.#onWaitingChange()
+    this.#hooks.onWaitingChange()
   }
 
   /** Ends the iteration for pending and future `next()` calls, and discards buffered changes. */
@@ -74,13 +70,13 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
         return
       }
       this.#pendingNextCalls.push(nextCall)
-      this.#onWaitingChange()
+      this.#hooks.onWaitingChange()
     })
   }
 
   return(): Promise<IteratorResult<Change, undefined>> {
     this.end('done')
-    this.#onReturn(this)
+    this.#hooks.onReturn(this)
     return Promise.resolve(DONE_RESULT)
   }
 

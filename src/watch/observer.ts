@@ -118,10 +118,10 @@ export class KeyObserver {
       onGap: () => {
         this.#mayHaveLostNotifications = true
         this.#fullReadDue = true
-        this.#scheduleNextPoll()
+        this.scheduleNextPoll()
       },
       onDown: () => {
-        this.#scheduleNextPoll()
+        this.scheduleNextPoll()
       },
     })
   }
@@ -156,21 +156,13 @@ export class KeyObserver {
     this.#resumeFromSleep?.()
   }
 
-  /**
-   * Restarts the poll timer. Call this when the interval changes, or when the timer should start or stop
-   * keeping the process alive.
-   */
-  reschedule(): void {
-    this.#scheduleNextPoll()
-  }
-
   #onNotification({ key, event }: KeyEvent): void {
     if (this.#interruptOnStop.fired) return
     this.#notificationsByKey.set(
       key,
       addNotification(this.#notificationsByKey.get(key) ?? NO_NOTIFICATIONS, event),
     )
-    this.#scheduleNextPoll()
+    this.scheduleNextPoll()
   }
 
   async #tryPoll(): Promise<void> {
@@ -409,8 +401,7 @@ export class KeyObserver {
   }
 
   #reportSampling(key: string, { exact, type }: KeySnapshot): void {
-    if (exact || type === 'stream' || this.#sampledKeys.has(key)) return
-    this.#sampledKeys.add(key)
+    if (exact || type === 'stream' || !addIfNew(this.#sampledKeys, key)) return
     const { displayName, exactBytes } = this.#config
     const samplingNotice = `'${printable(abbreviate(key))}' is larger than ${String(exactBytes)} bytes (exactUpTo), so only a sample of it is compared`
     diagnose(displayName, 'watch-sampled', `The watch of ${displayName}: ${samplingNotice}`)
@@ -433,15 +424,16 @@ export class KeyObserver {
         resolve()
       }
       if (this.#interruptOnStop.fired) this.#resumeFromSleep()
-      else this.#scheduleNextPoll()
+      else this.scheduleNextPoll()
     })
     return !this.#interruptOnStop.fired
   }
 
   /**
    * Sets the timer for the next poll, or starts the poll if it is due. Does nothing while a poll is running.
+   * Call it too when the interval changes, or when the timer should start or stop keeping the process alive.
    */
-  #scheduleNextPoll(): void {
+  scheduleNextPoll(): void {
     this.#timer?.cancel()
     if (this.#resumeFromSleep === undefined) return
     const msUntilNextPoll = this.#nextPollAtMs() - this.#runtime.clock.now()
