@@ -1,4 +1,5 @@
 import { WrongTypeError, type Holdfast, type JobStatus, type LockInUse } from 'holdfast'
+import { globEscape } from '../../src/util/glob.ts'
 import { EXIT_CODES, Exit } from './exit.ts'
 import { isInteractive, logIfInteractive } from './output/print.ts'
 import { quoted, formatDuration } from './output/text.ts'
@@ -11,8 +12,7 @@ export async function listLocks(
   holdfast: Holdfast,
   pattern: string | undefined,
 ): Promise<readonly LockInUse[]> {
-  const locks: LockInUse[] = []
-  for await (const lock of holdfast.locks({ pattern })) locks.push(lock)
+  const locks = await Array.fromAsync(holdfast.locks({ pattern }))
   return locks.sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
@@ -21,18 +21,14 @@ export async function listLocks(
  * hold the lock.
  */
 export async function lockNamed(holdfast: Holdfast, name: string): Promise<LockInUse | undefined> {
-  const [lock] = await listLocks(holdfast, patternOf(name))
+  const [lock] = await listLocks(holdfast, globEscape(name))
   return lock
 }
 
 /** Returns the job with exactly this name, or undefined if there is none or it cannot be read. */
 export async function jobNamed(holdfast: Holdfast, name: string): Promise<JobStatus | undefined> {
-  const [job] = await holdfast.jobs({ pattern: patternOf(name) }).catch(() => [])
+  const [job] = await holdfast.jobs({ pattern: globEscape(name) }).catch(() => [])
   return job
-}
-
-function patternOf(name: string): string {
-  return name.replace(/[\\*?[\]^]/g, '\\$&')
 }
 
 /** The command may be pasted into a shell. A name may come from an end user, so only a plain one is included. */

@@ -49,12 +49,8 @@ export function checkMembers(members: readonly (MemberFacts | undefined)[]): rea
 }
 
 function toMemberServer(memberIndex: number, primary: MemberFacts['primaries'][number]): MemberServer {
-  const info = 'down' in primary ? undefined : infoOf(primary)
+  const info = 'down' in primary || !('value' in primary.info) ? undefined : primary.info.value
   return { member: memberIndex, address: primary.address, info }
-}
-
-function infoOf({ info }: Pick<PrimaryFacts, 'info'>): InfoFields | undefined {
-  return 'value' in info ? info.value : undefined
 }
 
 function checkMemberCount(memberCount: number): readonly Finding[] {

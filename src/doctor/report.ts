@@ -34,14 +34,11 @@ export function createReport(
 }
 
 function formatReport(addresses: readonly string[], findings: readonly Finding[]): string {
-  const [firstFinding, ...remainingFindings] = mergeBySubject(findings).map(formatFinding)
   const heading = wrap(
     `${formatCounts(findings)}. Checked: ${addresses.length === 0 ? 'no server' : addresses.join(', ')}.`,
     '',
   )
-  return firstFinding === undefined
-    ? `${heading}\n`
-    : [heading, firstFinding, ...remainingFindings].join('\n\n') + '\n'
+  return [heading, ...mergeBySubject(findings).map(formatFinding)].join('\n\n') + '\n'
 }
 
 function formatCounts(findings: readonly Finding[]): string {

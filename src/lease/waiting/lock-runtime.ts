@@ -1,3 +1,4 @@
+import type { Call } from '../commands/call.ts'
 import type { HolderInfoRuntime } from './lock-call.ts'
 import type { LockQueues } from './lock-queues.ts'
 import type { ReadWriteOrder } from './read-write-order.ts'
@@ -5,6 +6,7 @@ import type { ReadWriteOrder } from './read-write-order.ts'
 /** The services of a `Holdfast` instance that acquiring a lock depends on. */
 export interface LockRuntime extends HolderInfoRuntime {
   readonly queues: LockQueues
+  calls(): readonly Call[]
   /**
    * Makes `close` wait until the returned function is called. `undo` cleans up the unfinished operation:
    * `close` calls it and stops waiting if the grace period ends first.
