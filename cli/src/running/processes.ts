@@ -39,15 +39,10 @@ export function isPidReused({ id, startTime: recordedStartTime }: GroupLeader): 
  * if /proc is missing or belongs to another PID namespace.
  */
 export function findByOwner(owner: string): readonly number[] {
-  const hasOwner = ({ pid }: ProcessInfo): boolean => {
-    try {
-      return readFileSync(`/proc/${String(pid)}/environ`, 'utf8')
-        .split('\0')
-        .some((entry) => entry.startsWith('HOLDFAST_OWNERS=') && entry.endsWith(owner))
-    } catch {
-      return false
-    }
-  }
+  const hasOwner = ({ pid }: ProcessInfo): boolean =>
+    readProcFile(pid, 'environ')
+      ?.split('\0')
+      .some((entry) => entry.startsWith('HOLDFAST_OWNERS=') && entry.endsWith(owner)) === true
   return isProcOfOuterNamespace()
     ? []
     : listProcesses()
@@ -81,14 +76,7 @@ export function signalAll(ids: readonly number[], signal: NodeJS.Signals): void 
  * together. Returns true on systems without cgroups.
  */
 export function sharesControlGroup(pid: number): boolean {
-  const readControlGroup = (id: string): string | undefined => {
-    try {
-      return readFileSync(`/proc/${id}/cgroup`, 'utf8')
-    } catch {
-      return undefined
-    }
-  }
-  return isProcOfOuterNamespace() || readControlGroup(String(pid)) === readControlGroup('self')
+  return isProcOfOuterNamespace() || readProcFile(pid, 'cgroup') === readProcFile('self', 'cgroup')
 }
 
 /** Whether the process exists and is not a zombie. */
@@ -270,16 +258,15 @@ function readStartTime(pid: number): string | undefined {
 
 /** The fields of /proc/PID/stat, starting with the state. Empty if the process has ended or there is no /proc. */
 function readStatFields(pid: number | string): readonly string[] {
+  // Skip the program name, which is in parentheses and may contain any character.
+  return readProcFile(pid, 'stat')?.split(') ').at(-1)?.split(' ') ?? []
+}
+
+function readProcFile(pid: number | string, file: string): string | undefined {
   try {
-    // Skip the program name, which is in parentheses and may contain any character.
-    return (
-      readFileSync(`/proc/${String(pid)}/stat`, 'utf8')
-        .split(') ')
-        .at(-1)
-        ?.split(' ') ?? []
-    )
+    return readFileSync(`/proc/${String(pid)}/${file}`, 'utf8')
   } catch {
-    return []
+    return undefined
   }
 }
 
