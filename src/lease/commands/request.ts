@@ -28,7 +28,7 @@ const UNDO_RETRY_WINDOW_MS = 300_000
 
 /** The semaphore or latch that a request operates on. */
 export interface RequestTarget {
-  /** The word that error messages use for the semaphore or latch. */
+  /** The word that error messages use for the semaphore or latch. It also selects how a request is undone. */
   readonly noun: 'Semaphore' | 'Latch'
   /** The name under which the engine stores the semaphore or latch. */
   readonly name: string
