@@ -1,4 +1,4 @@
-import { abandonedError, type Delivery, type EngineError } from '../../../engine/engine.ts'
+import { abandonedError, type Delivery } from '../../../engine/engine.ts'
 import { setReplyTimer } from '../../../util/timeouts.ts'
 import type { StatementResult, SqlConnection, SqlDriver, SqlStatement, DialectName } from './driver.ts'
 import { ConnectionPool, type PoolOptions } from './connection-pool.ts'
@@ -35,41 +35,23 @@ interface OutgoingStatement extends SqlStatement {
  * Runs statements and transactions on Holdfast's own connection pool. A failure becomes an `EngineError`, or a
  * `SqlConflict` if the engine can recover from it.
  */
-export class Connections {
-  readonly #pool: ConnectionPool
+export class Connections extends ConnectionPool {
   readonly #dialect: DialectName
   readonly #options: PoolOptions
 
   constructor(driver: SqlDriver<DialectName>, options: PoolOptions) {
-    this.#pool = new ConnectionPool(driver, options, (connection) =>
-      this.#send(connection, pingOf(driver.dialect)),
-    )
+    super(driver, options, (connection) => this.#send(connection, pingOf(driver.dialect)))
     this.#dialect = driver.dialect
     this.#options = options
   }
 
-  /** Whether the server was reachable when last contacted. */
-  get connected(): boolean {
-    return this.#pool.connected
-  }
-
-  /** The last connection error, or undefined if the server has responded since. */
-  get lastError(): Error | undefined {
-    return this.#pool.lastError
-  }
-
-  /** Set while there is no connection because the server refuses a login that it once accepted. */
-  get refusedLogin(): EngineError | undefined {
-    return this.#pool.refusedLogin
-  }
-
   /** Resolves once the server has answered a statement that does nothing. */
   ping(wait?: ConnectionWait): Promise<unknown> {
-    return this.#pool.use({ wait }, (connection) => this.#send(connection, pingOf(this.#dialect), wait))
+    return this.use({ wait }, (connection) => this.#send(connection, pingOf(this.#dialect), wait))
   }
 
   run(request: StatementRequest): Promise<StatementResult> {
-    return this.#pool.use(request, (connection) => {
+    return this.use(request, (connection) => {
       request.onSend?.()
       return this.#send(connection, request)
     })
@@ -80,7 +62,7 @@ export class Connections {
     work: (run: RunInTransaction) => Promise<T>,
     { onSend, ...request }: Pick<StatementRequest, 'delivery' | 'hasPriority' | 'onSend'>,
   ): Promise<T> {
-    return this.#pool.use(request, async (connection) => {
+    return this.use(request, async (connection) => {
       const failures: unknown[] = []
       const run: RunInTransaction = (text, values, script) =>
         this.#send(connection, { text, values, script, uncommitted: true }).catch((error: unknown) => {
@@ -104,37 +86,6 @@ export class Connections {
     })
   }
 
-  /** Calls `listener` when a connection opens after all were lost. Returns a function that removes the listener. */
-  onReconnect(listener: () => void): () => void {
-    return this.#pool.onReconnect(listener)
-  }
-
-  /**
-   * Keeps one connection open while `isNeeded` returns true. A server at its connection limit might refuse a
-   * new connection later.
-   */
-  stayConnectedWhile(isNeeded: () => boolean): void {
-    this.#pool.stayConnectedWhile(isNeeded)
-  }
-
-  /** Destroys all connections so that new ones are opened. Used when replies have stopped arriving. */
-  reopen(): void {
-    this.#pool.reopen()
-  }
-
-  /**
-   * Closes all connections but stays usable, so that locks can still be released afterwards. Each later
-   * statement opens a temporary connection.
-   */
-  drain(): Promise<void> {
-    return this.#pool.drain()
-  }
-
-  /** Closes all connections permanently. */
-  close(): Promise<void> {
-    return this.#pool.close()
-  }
-
   /** Sends a statement, and destroys the connection if no result arrives within the timeout. */
   async #send(
     connection: SqlConnection,
@@ -145,7 +96,7 @@ export class Connections {
     const onTimeout = (): void => {
       timeoutError = new Error(`The database has not answered within ${String(timeoutMs)} ms`)
       connection.destroy()
-      this.#pool.checkIdleConnections()
+      this.checkIdleConnections()
     }
     // A SQLite connection limits its own waiting.
     const timer =
@@ -154,7 +105,7 @@ export class Connections {
         : setReplyTimer(onTimeout, timeoutMs, { clock, keepAlive: false })
     try {
       const result = await connection.run(text, values, script)
-      this.#pool.clearLastError()
+      this.clearLastError()
       return result
     } catch (error) {
       throw this.#handleFailure(connection, timeoutError ?? error, uncommitted)
@@ -166,7 +117,7 @@ export class Connections {
   #handleFailure(connection: SqlConnection, error: unknown, uncommitted: boolean): Error {
     const dialect = this.#dialect
     const outage = toPoolerLoginOutage(error, dialect)
-    if (outage !== undefined || !isUsableAfter(error, dialect)) this.#pool.discard(connection, error)
+    if (outage !== undefined || !isUsableAfter(error, dialect)) this.discard(connection, error)
     return outage ?? toEngineError({ error, dialect, uncommitted })
   }
 }
