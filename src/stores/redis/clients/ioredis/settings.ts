@@ -23,34 +23,22 @@ export function harmfulIoredisSettings(client: IoredisClient): readonly HarmfulC
   const options: IoredisSettings = client.options
   const nodeSettings: IoredisSettings = cluster ? (client.options.redisOptions ?? {}) : options
   const harmfulSettings: HarmfulClientSetting[] = []
+  const report = (problem: HarmfulClientSetting['problem'], setting: string, recommended: string): number =>
+    harmfulSettings.push({ problem, setting, recommended })
   // With even one retry, ioredis resends an unanswered command when it reconnects, also after its timeout.
   const noQueue = `enableOfflineQueue: false${cluster ? '' : ' and maxRetriesPerRequest: 0'}`
-  if (options.enableOfflineQueue !== false)
-    harmfulSettings.push(harmfulSetting('offline-queue', 'enableOfflineQueue: true', noQueue))
+  if (options.enableOfflineQueue !== false) report('offline-queue', 'enableOfflineQueue: true', noQueue)
   if (typeof nodeSettings.commandTimeout !== 'number')
-    harmfulSettings.push(harmfulSetting('no-timeout', 'commandTimeout: none', 'commandTimeout: 5000'))
+    report('no-timeout', 'commandTimeout: none', 'commandTimeout: 5000')
   if (nodeSettings.maxRetriesPerRequest === null)
-    harmfulSettings.push(
-      harmfulSetting('endless-retries', 'maxRetriesPerRequest: null', 'maxRetriesPerRequest: 0'),
-    )
+    report('endless-retries', 'maxRetriesPerRequest: null', 'maxRetriesPerRequest: 0')
   if (hasPrefix(options.keyPrefix))
-    harmfulSettings.push(
-      harmfulSetting('key-prefix', `keyPrefix: ${String(options.keyPrefix)}`, "Holdfast's own keyPrefix"),
-    )
+    report('key-prefix', `keyPrefix: ${String(options.keyPrefix)}`, "Holdfast's own keyPrefix")
   const name = cluster ? 'clusterRetryStrategy' : 'retryStrategy'
-  if (typeof options[name] !== 'function')
-    harmfulSettings.push(harmfulSetting('no-reconnect', `${name}: none`, `a ${name}`))
+  if (typeof options[name] !== 'function') report('no-reconnect', `${name}: none`, `a ${name}`)
   if (options.autoResubscribe === false)
-    harmfulSettings.push(harmfulSetting('no-resubscribe', 'autoResubscribe: false', 'autoResubscribe: true'))
+    report('no-resubscribe', 'autoResubscribe: false', 'autoResubscribe: true')
   return harmfulSettings
-}
-
-function harmfulSetting(
-  kind: HarmfulClientSetting['problem'],
-  setting: string,
-  recommended: string,
-): HarmfulClientSetting {
-  return { problem: kind, setting, recommended }
 }
 
 function hasPrefix(prefix: unknown): boolean {
