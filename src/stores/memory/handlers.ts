@@ -98,12 +98,11 @@ export function presenceClientIds(store: MemoryStore): readonly string[] {
 }
 
 function metadataOf(store: MemoryStore): Metadata {
-  let metadata = metadataByStore.get(store)
-  if (metadata === undefined) {
-    metadata = { id: undefined, presence: new Map(), checkpoints: new Map() }
-    metadataByStore.set(store, metadata)
-  }
-  return metadata
+  return metadataByStore.getOrInsertComputed(store, () => ({
+    id: undefined,
+    presence: new Map(),
+    checkpoints: new Map(),
+  }))
 }
 
 function snapshotOf(state: KeyState, nowMs: number): KeySnapshot {

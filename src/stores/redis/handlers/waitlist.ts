@@ -42,8 +42,7 @@ const joiningScripts = new Map<Script, Script>()
 
 /** Returns a script that runs both. A failure of the update must not hide a grant, so it only omits the rank. */
 function combine(acquire: Script, update: Script, updateArgCount: number): Script {
-  let script = joiningScripts.get(acquire)
-  if (script === undefined) {
+  return joiningScripts.getOrInsertComputed(acquire, () => {
     const source = `local function acquire() ${acquire.source} end
 local function update(KEYS, ARGV) ${update.source} end
 local reply = acquire()
@@ -51,9 +50,8 @@ local event = ({[1] = 'granted', [0] = 'busy', [2] = 'busy', [-5] = 'reserved'})
 if not event then return {reply} end
 local isUpdated, place = pcall(update, {KEYS[#KEYS]}, {event, unpack(ARGV, #ARGV - ${String(updateArgCount - 1)})})
 return {reply, isUpdated and event ~= 'granted' and place[2] or nil}`
-    joiningScripts.set(acquire, (script = new LuaScript(`${acquire.name} + ${update.name}`, source)))
-  }
-  return script
+    return new LuaScript(`${acquire.name} + ${update.name}`, source)
+  })
 }
 
 function scriptOf({ family }: WaitlistUpdate): typeof scripts.lockWaitlist {

@@ -81,16 +81,10 @@ const trackers = new WeakMap<ErrorEmitter, LastErrorTracker>()
  * handles errors.
  */
 export function errorTrackerOf(client: ErrorEmitter, nodeErrorEvents: readonly string[]): LastErrorTracker {
-  let tracker = trackers.get(client)
-  if (tracker === undefined) {
-    const newTracker = new LastErrorTracker()
-    const record = (error: unknown): void => {
-      newTracker.record(error)
-    }
-    for (const event of [errorMonitor, ...nodeErrorEvents]) client.on(event, record)
-    client.on('ready', () => newTracker.markReady())
-    trackers.set(client, newTracker)
-    tracker = newTracker
-  }
-  return tracker
+  return trackers.getOrInsertComputed(client, () => {
+    const tracker = new LastErrorTracker()
+    for (const event of [errorMonitor, ...nodeErrorEvents]) client.on(event, (error) => tracker.record(error))
+    client.on('ready', () => tracker.markReady())
+    return tracker
+  })
 }
