@@ -1,14 +1,15 @@
 import { systemClock } from '../../../src/util/clock.ts'
-import { openSession, parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.ts'
+import { openSession } from '../../../src/stores/zookeeper/clients/open-session.ts'
 import type { SessionConfig } from '../../../src/stores/zookeeper/clients/session.ts'
 import type { ClientSession } from '../../../src/stores/zookeeper/clients/client-session.ts'
+import { parseAddressOf } from '../../../src/stores/address/address.ts'
 
 /** Opens a session that can be closed with `await using`. */
 export async function openTestSession(
   url: string,
   settings: Partial<SessionConfig> = {},
 ): Promise<OpenedSession> {
-  const address = parseZooKeeperAddress(url)
+  const address = parseAddressOf(url, 'zookeeper')
   const defaults = {
     address,
     timeoutMs: 10_000,

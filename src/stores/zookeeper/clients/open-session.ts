@@ -1,7 +1,5 @@
 import { pause } from '../../../util/clock.ts'
 import type { ConnectMonitor } from '../../../util/connect-monitor.ts'
-import { parseAddressOf } from '../../address/address.ts'
-import type { ZooKeeperAddress } from '../../address/zookeeper.ts'
 import { connectionLossError } from './connection.ts'
 import { hasCode } from './errors.ts'
 import { ClientSession } from './client-session.ts'
@@ -13,11 +11,6 @@ import { nodeTls } from '../../../util/tls.ts'
  * would cause a busy loop.
  */
 const RETRY_DELAY_MS = 100
-
-/** Parses a `zookeeper://` or `zookeepers://` address. @throws TypeError if it is anything else */
-export function parseZooKeeperAddress(text: string): ZooKeeperAddress {
-  return parseAddressOf(text, 'zookeeper')
-}
 
 /**
  * Opens a session, and creates the root unless `createRoot` is false. Lost connections are retried for

@@ -29,6 +29,7 @@ type HandlerTable<O extends LockOperation | FairOperation | FencedOperation | Re
   [Delivery, LockServices],
   true
 >
+type Handler<O, R> = (operation: O, delivery: Delivery, services: LockServices) => Promise<R>
 type GrantedResult = Extract<AcquireResult, { readonly outcome: 'granted' }>
 
 const LOCK_DEFAULTS = { kind: 'lock', tokens: false, waits: true } as const
@@ -53,11 +54,10 @@ export const lockHandlers: HandlerTable<LockOperation> = {
         outcome: 'not-applied',
       }),
     ),
-  'lock.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
+  'lock.release': release('lock'),
   'lock.renew': (operation, delivery, { locks }) => locks.renew('lock', operation, delivery),
   'lock.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'lock', delivery),
-  'lock.force': (operation, delivery, { inspector }) =>
-    forceRelease('lock', operation, { delivery, inspector }),
+  'lock.force': forceRelease('lock'),
 }
 
 /** The operations of the fair lock, in which every caller has its own queue node. */
@@ -70,9 +70,8 @@ export const fairHandlers: HandlerTable<FairOperation> = {
   },
   // ZooKeeper deletes a dead waiter's node when its session expires, so there is never a waiter to skip.
   'fair.skip': () => Promise.resolve({ outcome: 'kept' }),
-  'fair.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
-  'fair.force': (operation, delivery, { inspector }) =>
-    forceRelease('lock', operation, { delivery, inspector }),
+  'fair.release': release('lock'),
+  'fair.force': forceRelease('lock'),
 }
 
 /** The operations of the fenced lock, whose tokens are zxids. */
@@ -101,47 +100,40 @@ export const readWriteHandlers: HandlerTable<ReadWriteOperation> = {
   },
   'read.leave': (operation, _, { locks }) =>
     Promise.resolve({ outcome: locks.lowerCount({ ...READ_DEFAULTS, ...operation }) }),
-  'read.release': (operation, delivery, { locks }) => release('read', operation, { delivery, locks }),
+  'read.release': release('read'),
   'read.renew': (operation, delivery, { locks }) => locks.renew('read', operation, delivery),
   'read.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'read', delivery),
-  'read.force': (operation, delivery, { inspector }) =>
-    forceRelease('read', operation, { delivery, inspector }),
+  'read.force': forceRelease('read'),
   'write.acquire': async (operation, delivery, { locks }) =>
     stripToken(await locks.acquire({ ...WRITE_DEFAULTS, ...operation }, delivery)),
   'write.leave': (operation, _, { locks }) =>
     Promise.resolve({ outcome: locks.lowerCount({ ...WRITE_DEFAULTS, ...operation }) }),
-  'write.release': (operation, delivery, { locks }) => release('write', operation, { delivery, locks }),
+  'write.release': release('write'),
   'write.renew': (operation, delivery, { locks }) => locks.renew('write', operation, delivery),
   'write.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'write', delivery),
-  'write.force': (operation, delivery, { inspector }) =>
-    forceRelease('write', operation, { delivery, inspector }),
+  'write.force': forceRelease('write'),
 }
 
-interface HandlerContext {
-  readonly delivery: Delivery
-  readonly locks: QueueLocks
+function release(kind: QueueEntryKind): Handler<ReleaseRequest<string>, ReleaseReply> {
+  return async ({ name, owner, keepMs }, delivery, { locks }) => {
+    const wasDeleted = await locks.release({ kind, name, owner }, keepMs, delivery)
+    return { outcome: wasDeleted ? 'released' : 'gone' }
+  }
 }
 
-async function release(
-  kind: QueueEntryKind,
-  { name, owner, keepMs }: ReleaseRequest<string>,
-  { delivery, locks }: HandlerContext,
-): Promise<ReleaseReply> {
-  const wasDeleted = await locks.release({ kind, name, owner }, keepMs, delivery)
-  return { outcome: wasDeleted ? 'released' : 'gone' }
-}
-
-async function forceRelease(
-  kind: QueueEntryKind,
-  { name, owners }: ForceReleaseRequest<string>,
-  { delivery, inspector }: { readonly delivery: Delivery; readonly inspector: QueueInspector },
-): Promise<ForceReleaseReply> {
-  return { outcome: await inspector.force(name, { kind, owners }, delivery) }
+function forceRelease(kind: QueueEntryKind): Handler<ForceReleaseRequest<string>, ForceReleaseReply> {
+  return async ({ name, owners }, delivery, { inspector }) => ({
+    outcome: await inspector.force(name, { kind, owners }, delivery),
+  })
 }
 
 async function handOverLock(
   { name, owner, nextOwner, leaseMs }: HandOffRequest<string>,
-  { tokens, delivery, locks }: HandlerContext & { readonly tokens: boolean },
+  {
+    tokens,
+    delivery,
+    locks,
+  }: { readonly tokens: boolean; readonly delivery: Delivery; readonly locks: QueueLocks },
 ): Promise<GrantedResult | Extract<HandOffReply, { readonly outcome: 'gone' }>> {
   const nextHolder = { kind: 'lock', name, owner: nextOwner, leaseMs, tokens } as const
   const result = await locks.pass({ kind: 'lock', name, owner }, nextHolder, delivery)
