@@ -10,7 +10,7 @@ import type { Table } from './table.ts'
 /**
  * The name prefix of presence rows, each of which describes a running process. Redis uses the same prefix.
  */
-const PRESENCE_PREFIX = 'holdfast_process:'
+export const PRESENCE_PREFIX = 'holdfast_process:'
 /**
  * The id of the row that stores the table's random identifier. Other row ids are SHA-256 hashes, so in
  * practice none of them is all zeros.
@@ -20,18 +20,12 @@ const IDENTITY_RETRY_MS = 20
 
 /** Reads and writes the rows that are not locks: the presence records of processes, and the table's id. */
 export class MetadataRows {
-  /** A glob pattern that matches the names of all presence rows. */
-  readonly presencePattern: string = `${PRESENCE_PREFIX}*`
   readonly #table: Table
   readonly #clock: Clock
 
   constructor(table: Table, clock: Clock) {
     this.#table = table
     this.#clock = clock
-  }
-
-  clientIdOf(name: string): string {
-    return name.slice(PRESENCE_PREFIX.length)
   }
 
   async execute(operation: PresenceOperation, delivery: Delivery): Promise<ReplyOf<PresenceOperation>> {
