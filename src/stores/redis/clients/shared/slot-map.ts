@@ -16,23 +16,18 @@ export interface SlotRange {
   readonly address: string
 }
 
-/** How a {@link SlotMap} fetches and interprets the cluster's slot assignment. */
-export interface SlotSource {
-  /** Sends CLUSTER SLOTS. */
-  querySlots(): Promise<RawReply>
-  /** The host to use for a node that does not report its own. */
-  readonly fallbackHost: string
-}
-
 /** Caches which primary serves each slot, for cluster clients that do not expose their own slot map. */
 export class SlotMap implements PrimaryLocator {
-  readonly #source: SlotSource
+  readonly #querySlots: () => Promise<RawReply>
+  readonly #fallbackHost: string
   #ranges: readonly SlotRange[] | undefined
   #pendingFetch: Promise<void> | undefined
   #requestedAtMs = -Infinity
 
-  constructor(source: SlotSource) {
-    this.#source = source
+  /** `querySlots` sends CLUSTER SLOTS. `fallbackHost` is for a node that does not report its own host. */
+  constructor(querySlots: () => Promise<RawReply>, fallbackHost: string) {
+    this.#querySlots = querySlots
+    this.#fallbackHost = fallbackHost
   }
 
   /** The addresses of the primaries. Empty until the map has been loaded. */
@@ -73,7 +68,7 @@ export class SlotMap implements PrimaryLocator {
   }
 
   async #fetch(): Promise<void> {
-    const ranges = parseSlotRanges(await this.#source.querySlots(), this.#source.fallbackHost)
+    const ranges = parseSlotRanges(await this.#querySlots(), this.#fallbackHost)
     if (ranges.length > 0) this.#ranges = ranges
   }
 }
