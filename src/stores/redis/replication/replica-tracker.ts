@@ -143,13 +143,9 @@ export class ReplicaTracker {
    */
   refresh(key: string): Promise<void> {
     const primary = this.#adapter.primaryOf(key)
-    const pendingRefresh =
-      this.#pendingRefreshes.get(primary) ??
-      this.#readReplicaCount(key, primary).finally(() => {
-        this.#pendingRefreshes.delete(primary)
-      })
-    this.#pendingRefreshes.set(primary, pendingRefresh)
-    return pendingRefresh
+    return this.#pendingRefreshes.getOrInsertComputed(primary, () =>
+      this.#readReplicaCount(key, primary).finally(() => this.#pendingRefreshes.delete(primary)),
+    )
   }
 
   /** Discards the cached count for a key's primary, e.g. after too few replicas acknowledged a grant. */

@@ -71,12 +71,11 @@ export class Heartbeat {
    * periodic refresh.
    */
   #getOrCreateRowState(name: string): HeartbeatRow {
-    const row = this.#rowsByName.get(name) ?? {
+    const row = this.#rowsByName.getOrInsert(name, {
       writtenAtMs: -Infinity,
       pendingWrite: undefined,
       waiterCount: 0,
-    }
-    this.#rowsByName.set(name, row)
+    })
     this.#refresher.start()
     return row
   }
