@@ -110,6 +110,17 @@ test("a release that takes nearly a commandTimeout to arrive still removes the l
   expect(await server.send('PTTL', KEY)).toBe(-1)
 })
 
+test("a release after the machine has slept still removes the lease's TTL", async () => {
+  const clock = new ManualClock()
+  await using holdfast = await connect(`redis://127.0.0.1:${server.port}`, { clock })
+  const lease = await holdfast.lock(KEY).acquire({ leaseTime: DAY_MS })
+  await writeRecord()
+  await server.send('PEXPIRE', KEY, DAY_MS / 2)
+  clock.sleepMachine(DAY_MS / 2)
+  await lease.release()
+  expect(await server.send('PTTL', KEY)).toBe(-1)
+})
+
 test.each(['lock', 'fencedLock'] as const)(
   "a hand-off of a %s does not replace the application's own TTL",
   async (kind) => {

@@ -5,6 +5,7 @@ import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
 import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/client.ts'
 import { lightCommandClass } from '../../../../src/stores/redis/clients/ioredis/light-command.ts'
 import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.ts'
+import { type Clock, ManualClock } from '../../../../src/util/clock.ts'
 import { simulateEachTest } from '../../../sim/each-test.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { startProxy, type Proxy } from '../../../support/proxy.ts'
@@ -38,10 +39,10 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       await server.stop()
     })
 
-    function make(options: object): { client: Redis; adapter: ClientAdapter } {
+    function make(options: object, clock?: Clock): { client: Redis; adapter: ClientAdapter } {
       const client = new Client({ port: proxy.port, host: '127.0.0.1', ...options })
       client.on('error', () => undefined)
-      const adapter = createAdapter(client)
+      const adapter = createAdapter(client, clock)
       clients.push(client)
       adapters.push(adapter)
       return { client, adapter }
@@ -184,6 +185,25 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       expect(proxy.accepted).toBe(2)
       await server.send('REPLICAOF', 'NO', 'ONE')
       await successor.stop()
+    })
+
+    it('reconnects every ten seconds while commands keep failing on a replica', async () => {
+      const clock = new ManualClock()
+      const { client, adapter } = make(
+        { host: 'localhost', family: 4, retryStrategy: retryImmediately },
+        clock,
+      )
+      await ready(adapter)
+      await server.send('REPLICAOF', '127.0.0.1', '1')
+      const connectionCounts: number[] = []
+      for (let i = 0; i < 5; i += 1) {
+        await failure(run(adapter, INCR))
+        await client.ping()
+        connectionCounts.push(proxy.accepted)
+        clock.block(5_000)
+      }
+      await server.send('REPLICAOF', 'NO', 'ONE')
+      expect(connectionCounts).toEqual([2, 2, 3, 3, 4])
     })
 
     it.each([

@@ -74,6 +74,17 @@ test('every statement that grants or extends a lease commits synchronously', asy
   await expectDurable('a permit of a busy semaphore', () => permits.acquire())
 })
 
+test('releases that share a statement wait for the disk if any of their leases is long', async () => {
+  await using fixture = await openFixture(POSTGRES)
+  await fixture.query(RECORD_COMMITS)
+  const holdfast = fixture.holdfast({ identity: false, commandTimeout: 30_000 })
+  const short = await holdfast.lock('short').acquire({ leaseTime: 25_000 })
+  const long = await holdfast.lock('long').acquire({ leaseTime: 86_400_000 })
+  await fixture.query('DELETE FROM commits')
+  await Promise.all([short.release(), long.release()])
+  expect(await fixture.query('SELECT setting FROM commits')).toEqual([['on'], ['on']])
+})
+
 test('a busy semaphore waits for the disk unless it only takes back short leases', async () => {
   await using fixture = await openFixture(POSTGRES)
   await fixture.query(RECORD_COMMITS)

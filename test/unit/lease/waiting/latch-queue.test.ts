@@ -214,6 +214,24 @@ describe('a latch during an outage', () => {
     },
   )
 
+  it('ignores an undone countDown() that reaches the store 100 s late', async () => {
+    const fixture = setUp()
+    const lateCopy = Promise.withResolvers<() => Promise<unknown>>()
+    fixture.engine.interceptor = async (operation, run, delivery) => {
+      if (operation.op !== 'latch.countDown') return run()
+      delivery.sends += 1
+      lateCopy.resolve(run)
+      return unavailable('unknown')
+    }
+    await otherProcessLatch(fixture).trySetCount(2)
+    const down = trackPromise(fixture.latch().countDown())
+    await fixture.clock.advance(100_000)
+    expect(down.error).toMatchObject({ outcome: 'unknown' })
+    const deliver = await lateCopy.promise
+    expect(await deliver()).toEqual({ outcome: 'dead' })
+    expect(await otherProcessLatch(fixture).getCount()).toBe(2)
+  })
+
   it('undoes every countDown() whose outcome is unknown as long as the count has not been set again', async () => {
     const fixture = setUp()
     fixture.engine.interceptor = async (operation, run) => {
