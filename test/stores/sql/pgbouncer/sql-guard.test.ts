@@ -15,7 +15,8 @@ beforeAll(async () => {
   server = await startPostgres({ fast: true })
   // With one server connection, the next caller would get any setting that is left behind.
   pooler = await startPgbouncer({ server, settings: { default_pool_size: 1 } })
-  const client = await new pg.Client(server.url).connect()
+  const client = new pg.Client(server.url)
+  await client.connect()
   await client.query(guard.schema)
   await client.end()
 })
