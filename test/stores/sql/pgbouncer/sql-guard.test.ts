@@ -28,7 +28,9 @@ afterAll(async () => {
 async function connect({ url } = server) {
   const client = new pg.Client(url).on('error', () => undefined)
   await client.connect()
-  onTestFinished(() => client.end())
+  // In pg 8.7, end() never resolves if the server has already ended the connection.
+  const ended = new Promise<void>((resolve) => client.once('end', resolve))
+  onTestFinished(() => Promise.race([client.end(), ended]))
   return (text: string, values: unknown[] = []) => client.query(text, values)
 }
 
