@@ -28,11 +28,15 @@ const HALF_MIGRATED_LOCK_COUNT = 4
 const MIN_FAILOVER_GAP_MS = 6_000
 const WRITE_OFF_TIMEOUT_MS = 30_000
 
+function waitForFailoverGap(tookOverAt = -Infinity): Promise<void> {
+  return sleep(Math.max(0, tookOverAt + MIN_FAILOVER_GAP_MS - now()))
+}
+
 const killPrimary = topologyFault('cluster', 'primary killed, restarted later', async (topology, context) => {
   const { servers } = topology
   const slot = randomLockSlot(context)
   const oldPrimary = await servers.primaryOf(slot)
-  await sleep((topology.tookOverAt.get(oldPrimary) ?? -Infinity) + MIN_FAILOVER_GAP_MS - now())
+  await waitForFailoverGap(topology.tookOverAt.get(oldPrimary))
   const slots = await topology.slotsOf(oldPrimary)
   await oldPrimary.kill()
   recordPrimaryFailure(context, slots)
@@ -48,7 +52,7 @@ const cutReplica = topologyFault(
     const { servers } = topology
     const slot = randomLockSlot(context)
     const oldPrimary = await servers.primaryOf(slot)
-    await sleep((topology.tookOverAt.get(oldPrimary) ?? -Infinity) + MIN_FAILOVER_GAP_MS - now())
+    await waitForFailoverGap(topology.tookOverAt.get(oldPrimary))
     await servers.waitForReplica(slot)
     const isolation = {
       slots: await topology.slotsOf(oldPrimary),
@@ -72,7 +76,7 @@ const stopPrimary = topologyFault(
     const { servers } = topology
     const slot = randomLockSlot(context)
     const stoppedPrimary = await servers.primaryOf(slot)
-    await sleep((topology.tookOverAt.get(stoppedPrimary) ?? -Infinity) + MIN_FAILOVER_GAP_MS - now())
+    await waitForFailoverGap(topology.tookOverAt.get(stoppedPrimary))
     await servers.waitForReplica(slot)
     const slots = await topology.slotsOf(stoppedPrimary)
     stoppedPrimary.pause()
