@@ -74,6 +74,20 @@ test('fault 69: a waiter gets a free fair lock without waiting for the queue ent
   expect(await queued(fixture)).toBe(0)
 })
 
+test.each([700, 3_000, 7_000])(
+  'a killed holder delays a fair lock by at most 10 s beyond its lease when its own callers wait with waitTime %i',
+  async (waitTime) => {
+    await using fixture = await openFixture()
+    const { process, holdfast } = fixture.spawn('holder', {})
+    await process.run(() => holdfast.fairLock(NAME).acquire())
+    for (let index = 0; index < 30; index++)
+      void process.run(() => holdfast.fairLock(NAME).tryAcquire({ waitTime }))
+    await eventually(async () => (await queued(fixture)) === 30, 'the waiters are queued')
+    process.kill()
+    expect(await fixture.holdfast().fairLock(NAME).tryAcquire({ waitTime: 40_000 })).not.toBeNull()
+  },
+)
+
 describe('fair lock order', () => {
   test('serves waiters from several processes in arrival order', async () => {
     await using fixture = await openFixture()

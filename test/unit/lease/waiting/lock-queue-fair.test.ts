@@ -269,6 +269,37 @@ test('queue entries of killed processes block a free fair lock for at most 20 s'
   expect(next.value).toBeDefined()
 })
 
+test.each([700, 3_000])(
+  'the queue entries of a killed process are removed together shortly before the first expires, after %i ms',
+  async (waitMs) => {
+    const fixture = runtimeFixture()
+    const { clock, store } = fixture
+    const dead = Array.from({ length: 20 }, (_, i) => `dead:${i}`)
+    const deadlines = new Map(dead.map((owner, i) => [owner, clock.wall() + (i + 1) * waitMs]))
+    store.write('x', { ...FREE, fair: { owners: dead, deadlines } })
+    const next = trackPromise(fairLock(fixture).acquire())
+    await clock.advance(waitMs - 300)
+    // Until then, the first entry could belong to a live waiter that polls.
+    void fairLock(fixture).tryAcquire({ waitTime: 10 })
+    await clock.advance(20)
+    expect(store.read('x').fair?.owners[0]).toBe(dead[0])
+    await clock.advance(280)
+    expect(next.value).toBeDefined()
+  },
+)
+
+test('a fair lock waiter with a short lease and waitTime is not skipped as soon as its turn comes', async () => {
+  const fixture = runtimeFixture()
+  const { clock, store } = fixture
+  const deadlines = new Map([['polling:1', clock.wall() + 200]])
+  store.write('x', { ...FREE, fair: { owners: ['polling:1'], deadlines } })
+  for (let call = 0; call < 3; call++) {
+    void fairLock(fixture).tryAcquire({ waitTime: 10 })
+    await clock.advance(15)
+  }
+  expect(store.read('x').fair?.owners).toEqual(['polling:1'])
+})
+
 test('the first fair lock waiter keeps its position until its deadline when its process is paused but still subscribed', async () => {
   const fixture = runtimeFixture()
   const { clock, store } = fixture
