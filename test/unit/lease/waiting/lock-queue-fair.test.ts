@@ -269,7 +269,7 @@ test('queue entries of killed processes block a free fair lock for at most 20 s'
   expect(next.value).toBeDefined()
 })
 
-test.each([700, 3_000])(
+test.each([400, 700, 3_000])(
   'the queue entries of a killed process are removed together shortly before the first expires, after %i ms',
   async (waitMs) => {
     const fixture = runtimeFixture()
@@ -287,6 +287,72 @@ test.each([700, 3_000])(
     expect(next.value).toBeDefined()
   },
 )
+
+test('a fair lock waiter on a slow network skips a killed process before its first entry expires', async () => {
+  const fixture = runtimeFixture()
+  const { clock, store } = fixture
+  const dead = ['dead:1', 'dead:2']
+  const deadlines = new Map(dead.map((owner, i) => [owner, clock.wall() + (i + 1) * 3_000]))
+  store.write('x', { ...FREE, fair: { owners: dead, deadlines } })
+  trackPromise(lockThatLosesMessages(fixture).acquire())
+  await clock.advance(2_999)
+  expect(store.read('x').fair?.owners ?? []).not.toContain('dead:2')
+})
+
+test("a fair lock waiter does not poll before the first waiter's entry expires while the lock is held", async () => {
+  const fixture = runtimeFixture()
+  const { clock, engine, store } = fixture
+  await otherProcessLock(fixture).acquire()
+  const deadlines = new Map([['dead:1', clock.wall() + 2_000]])
+  store.write('x', { ...store.read('x'), fair: { owners: ['dead:1'], deadlines } })
+  trackPromise(fairLock(fixture).acquire())
+  await clock.advance(1)
+  engine.requests.length = 0
+  await clock.advance(1_900)
+  expect(attemptsOf(engine.requests)).toBe(0)
+})
+
+test('frequent callers try to skip a paused fair lock waiter only once every five seconds', async () => {
+  const fixture = runtimeFixture()
+  const { clock, engine, store } = fixture
+  const deadlines = new Map([['paused:1', clock.wall() + 60_000]])
+  store.listen({ family: 'lock', name: 'x', owner: 'paused:1' }, () => undefined)
+  store.write('x', { ...FREE, fair: { owners: ['paused:1'], deadlines } })
+  for (let second = 0; second < 13; second++) {
+    void fairLock(fixture).tryAcquire({ waitTime: 10 })
+    await clock.advance(1_000)
+  }
+  expect(engine.requests.filter(({ op }) => op === 'fair.skip')).toHaveLength(2)
+})
+
+test('a fair lock waiter is not skipped for the time that the previous first waiter was idle', async () => {
+  const fixture = runtimeFixture()
+  const { clock, store } = fixture
+  const deadlines = new Map([
+    ['dead:1', clock.wall() + 4_000],
+    ['polling:1', clock.wall() + 60_000],
+  ])
+  store.write('x', { ...FREE, fair: { owners: [...deadlines.keys()], deadlines } })
+  for (let call = 0; call < 2; call++) {
+    void fairLock(fixture).tryAcquire({ waitTime: 10 })
+    await clock.advance(6_000)
+  }
+  expect(store.read('x').fair?.owners).toEqual(['polling:1'])
+})
+
+test('a fair lock waiter is not skipped for the time that a plain lock held the same name', async () => {
+  const fixture = runtimeFixture()
+  const { clock, store } = fixture
+  const deadlines = new Map([['polling:1', clock.wall() + 60_000]])
+  store.write('x', { ...FREE, fair: { owners: ['polling:1'], deadlines } })
+  trackPromise(fairLock(fixture).acquire())
+  await clock.advance(1)
+  await lockInOtherProcess(fixture).acquire({ leaseTime: 6_000 })
+  await clock.advance(6_100)
+  void fairLock(fixture).tryAcquire({ waitTime: 10 })
+  await clock.advance(20)
+  expect(store.read('x').fair?.owners[0]).toBe('polling:1')
+})
 
 test('a fair lock waiter with a short lease and waitTime is not skipped as soon as its turn comes', async () => {
   const fixture = runtimeFixture()
