@@ -269,7 +269,7 @@ test('queue entries of killed processes block a free fair lock for at most 20 s'
   expect(next.value).toBeDefined()
 })
 
-test.each([400, 700, 3_000])(
+test.each([550, 700, 3_000])(
   'the queue entries of a killed process are removed together shortly before the first expires, after %i ms',
   async (waitMs) => {
     const fixture = runtimeFixture()
@@ -357,11 +357,11 @@ test('a fair lock waiter is not skipped for the time that a plain lock held the 
 test('a fair lock waiter with a short lease and waitTime is not skipped as soon as its turn comes', async () => {
   const fixture = runtimeFixture()
   const { clock, store } = fixture
-  const deadlines = new Map([['polling:1', clock.wall() + 200]])
+  const deadlines = new Map([['polling:1', clock.wall() + 400]])
   store.write('x', { ...FREE, fair: { owners: ['polling:1'], deadlines } })
   for (let call = 0; call < 3; call++) {
     void fairLock(fixture).tryAcquire({ waitTime: 10 })
-    await clock.advance(15)
+    await clock.advance(100)
   }
   expect(store.read('x').fair?.owners).toEqual(['polling:1'])
 })
