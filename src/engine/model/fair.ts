@@ -156,7 +156,7 @@ export function abandon(
 
 /**
  * Removes a dead waiter from the head of the queue while the lock is free. A waiter counts as dead if its
- * channel has no subscriber. Dead waiters of the same client that directly follow the head are removed too.
+ * channel has no subscriber. The other dead waiters of its client are removed too.
  * If the head is still subscribed, it is woken again instead.
  */
 export function skip(
@@ -167,12 +167,15 @@ export function skip(
   const state = withoutExpired(storedState, clocks.nowMs)
   const queue = queueOf(state)
   if (state.value !== undefined || queue.owners[0] !== owner) return withoutWake(state, { outcome: 'kept' })
-  const [client = ''] = owner.split(':', 1)
-  const liveQueue = dropUntil(
-    queue,
-    (queuedOwner) => queuedOwner.split(':', 1)[0] !== client || clocks.isSubscribed(queuedOwner),
+  if (clocks.isSubscribed(owner)) return { state, reply: { outcome: 'kept' }, wake: { hint: 'one', owner } }
+  const [client] = owner.split(':', 1)
+  const dead = new Set(
+    queue.owners.filter((id) => id.split(':', 1)[0] === client && !clocks.isSubscribed(id)),
   )
-  if (liveQueue === queue) return { state, reply: { outcome: 'kept' }, wake: { hint: 'one', owner } }
+  const liveQueue = {
+    owners: queue.owners.filter((id) => !dead.has(id)),
+    deadlines: new Map([...queue.deadlines].filter(([id]) => !dead.has(id))),
+  }
   return wakeHead({ state: withQueue(state, liveQueue), reply: { outcome: 'skipped' }, wake: false }, clocks)
 }
 
@@ -212,21 +215,14 @@ function dropExpiredHeads(
   clocks: FairClocks,
   callingOwner?: string,
 ): { readonly queue: FairQueue; readonly changed: boolean } {
-  const liveQueue = dropUntil(
-    queue,
+  const firstLiveIndex = queue.owners.findIndex(
     (owner) => owner === callingOwner || entryTtlOf(queue, owner, clocks) > 0,
   )
-  return { queue: liveQueue, changed: liveQueue !== queue }
-}
-
-/** Removes the waiters before the first live one. Returns the same queue if there are none. */
-function dropUntil(queue: FairQueue, isLive: (owner: string) => boolean): FairQueue {
-  const firstLiveIndex = queue.owners.findIndex(isLive)
-  const deadWaiterCount = firstLiveIndex === -1 ? queue.owners.length : firstLiveIndex
-  if (deadWaiterCount === 0) return queue
+  const expiredCount = firstLiveIndex === -1 ? queue.owners.length : firstLiveIndex
+  if (expiredCount === 0) return { queue, changed: false }
   const deadlines = new Map(queue.deadlines)
-  for (const owner of queue.owners.slice(0, deadWaiterCount)) deadlines.delete(owner)
-  return { owners: queue.owners.slice(deadWaiterCount), deadlines }
+  for (const owner of queue.owners.slice(0, expiredCount)) deadlines.delete(owner)
+  return { queue: { owners: queue.owners.slice(expiredCount), deadlines }, changed: true }
 }
 
 /**

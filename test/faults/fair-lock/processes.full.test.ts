@@ -88,6 +88,42 @@ test.each([700, 3_000, 7_000])(
   },
 )
 
+test('a killed process delays a fair lock only once when its entries alternate with live ones', async () => {
+  await using fixture = await openFixture()
+  const lease = await fixture.holdfast().fairLock(NAME).acquire()
+  const dying = fixture.spawn('dying', {})
+  const live = fixture.holdfast().fairLock(NAME)
+  const served: number[] = []
+  const calls = []
+  for (let index = 0; index < 6; index++) {
+    void dying.process.run(() => dying.holdfast.fairLock(NAME).acquire())
+    await eventually(async () => (await queued(fixture)) === 2 * index + 1, 'the dying waiter is queued')
+    calls.push(live.tryUsing({ waitTime: 12_000 }, () => served.push(index)))
+    await eventually(async () => (await queued(fixture)) === 2 * index + 2, 'the live waiter is queued')
+  }
+  dying.process.kill()
+  await lease.release()
+  await Promise.all(calls)
+  expect(served).toEqual([0, 1, 2, 3, 4, 5])
+  expect(await keys(fixture)).toEqual([])
+})
+
+test('skipping an abandoned fair lock entry keeps the subscribed waiters of its process, and other processes', async () => {
+  await using fixture = await openFixture()
+  await fixture.holdfast().fairLock(NAME).acquire()
+  await queueWaiters(fixture, 2, 300_000, () => new Promise(() => undefined))
+  const [first, second] = (await fixture.command('LRANGE', QUEUE, '0', '-1')) as [string, string]
+  const abandoned = `${first.split(':')[0]}:1`
+  await fixture.command('LPUSH', QUEUE, abandoned)
+  await fixture.command('RPUSH', QUEUE, 'polling:1')
+  const deadline = String(Date.now() + 300_000)
+  await fixture.command('ZADD', `redisson_lock_timeout:{${NAME}}`, deadline, abandoned, deadline, 'polling:1')
+  await fixture.command('DEL', NAME)
+  await fixture.holdfast().fairLock(NAME).tryAcquire({ waitTime: 12_000 })
+  expect(await fixture.command('HKEYS', NAME)).toEqual([first])
+  expect((await fixture.command('LRANGE', QUEUE, '0', '1')) as string[]).toEqual([second, 'polling:1'])
+})
+
 describe('fair lock order', () => {
   test('serves waiters from several processes in arrival order', async () => {
     await using fixture = await openFixture()

@@ -288,6 +288,21 @@ test.each([550, 700, 3_000])(
   },
 )
 
+test("skipping a fair lock's first waiter removes every unsubscribed entry of its process, and no other", async () => {
+  const fixture = runtimeFixture()
+  const { clock, store } = fixture
+  const owners = ['a:1', 'ab:1', 'a:2', 'a:3', 'a:4']
+  const deadlines = new Map(owners.map((owner) => [owner, clock.wall() + 60_000]))
+  store.listen({ family: 'lock', name: 'x', owner: 'a:3' }, () => undefined)
+  store.write('x', { ...FREE, fair: { owners, deadlines } })
+  for (let call = 0; call < 2; call++) {
+    void fairLock(fixture).tryAcquire({ waitTime: 10 })
+    await clock.advance(6_000)
+  }
+  const { fair } = store.read('x')
+  expect([fair?.owners, fair?.deadlines.size]).toEqual([['ab:1', 'a:3'], 2])
+})
+
 test('a fair lock waiter on a slow network skips a killed process before its first entry expires', async () => {
   const fixture = runtimeFixture()
   const { clock, store } = fixture
