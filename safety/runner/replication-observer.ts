@@ -3,6 +3,8 @@
  * with the grants that the command covers. It also records the replica counts that primaries report, and what
  * witnesses say about replicas.
  */
+import { rewritingTtl } from '../../src/stores/redis/replication/always-writing.ts'
+import { lockRenew, mutexRenew } from '../../src/stores/redis/scripts.ts'
 import type { Reply } from '../../test/support/proxy.ts'
 import { WRITE_OFF_MS } from '../checks/causes.ts'
 import type { CoordinatorEvent, Slots } from '../history/events.ts'
@@ -33,17 +35,31 @@ const OWNER_PATTERN = /^(?:[0-9a-f-]{36}:\d+|[0-9a-f]{32})$/
 const MAX_PENDING_OWNERS = 256
 const ONLINE_REPLICA = /^slave\d+:.*\bstate=online\b/gm
 const PROMPT_REPLICA = /^slave\d+:.*\bstate=online,offset=[1-9]\d*,lag=[0-2]\b/gm
+/**
+ * The digests and sources of the scripts that renew a multi-lock's members, which can happen before the caller has the
+ * lease. A confirmed renewal confirms the grant too. An unconfirmed one only leaves the lease its old deadline.
+ */
+const MEMBER_RENEWALS: ReadonlySet<string | undefined> = new Set(
+  [lockRenew, mutexRenew]
+    .map(({ script }) => rewritingTtl({ script, keys: [], args: [] }).script)
+    .flatMap(({ sha, source }) => [sha, source]),
+)
+
+interface Write {
+  readonly owner: string
+  readonly isRenewal: boolean
+}
 
 export class ReplicationObserver {
   readonly #proxyId: ProxyId
   readonly #record: (event: CoordinatorEvent) => void
   /** For each connection, the owners that were granted a lock since the connection's last WAIT command. */
-  readonly #ownersAwaitingWait = new Map<number, readonly string[]>()
+  readonly #ownersAwaitingWait = new Map<number, readonly Write[]>()
   /**
    * For each connection, the owners whose WAIT has just timed out. If another script of their batch was resent after
    * NOSCRIPT, a second WAIT follows, and the replicas that it counts have their grants too.
    */
-  readonly #ownersOfShortWait = new Map<number, readonly string[]>()
+  readonly #ownersOfShortWait = new Map<number, readonly Write[]>()
   readonly #hasWitness: boolean
   /** This Sentinel's last reply to `SENTINEL MASTER`. */
   #primary: SentinelFields = {}
@@ -78,7 +94,8 @@ export class ReplicationObserver {
   }
 
   #recordGrant(connection: number, argv: readonly string[]): void {
-    const owners = argv.filter((arg) => OWNER_PATTERN.test(arg))
+    const isRenewal = MEMBER_RENEWALS.has(argv[1])
+    const owners = argv.filter((arg) => OWNER_PATTERN.test(arg)).map((owner) => ({ owner, isRenewal }))
     this.#ownersAwaitingWait.set(
       connection,
       [...(this.#ownersAwaitingWait.get(connection) ?? []), ...owners].slice(-MAX_PENDING_OWNERS),
@@ -89,7 +106,10 @@ export class ReplicationObserver {
     const acks = typeof value === 'number' ? value : null
     const isEnough = acks !== null && acks >= requestedAcks
     const newOwners = this.#ownersAwaitingWait.get(connection) ?? []
-    const owners = isEnough ? [...(this.#ownersOfShortWait.get(connection) ?? []), ...newOwners] : newOwners
+    const writes = isEnough
+      ? [...(this.#ownersOfShortWait.get(connection) ?? []), ...newOwners]
+      : newOwners.filter(({ isRenewal }) => !isRenewal)
+    const owners = writes.map(({ owner }) => owner)
     this.#ownersAwaitingWait.delete(connection)
     this.#ownersOfShortWait.set(connection, isEnough || acks === null ? [] : newOwners)
     if (owners.length === 0) return

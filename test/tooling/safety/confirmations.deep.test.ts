@@ -4,6 +4,8 @@ import { deploymentsOf, titleOf, type Acks } from '../../../safety/runner/deploy
 import type { Reply } from '../../support/proxy.ts'
 import type { CoordinatorEvent } from '../../../safety/history/events.ts'
 import { ReplicationObserver } from '../../../safety/runner/replication-observer.ts'
+import { rewritingTtl } from '../../../src/stores/redis/replication/always-writing.ts'
+import { lockAcquire, lockRenew, mutexRenew } from '../../../src/stores/redis/scripts.ts'
 import { A, B, Scenario } from './scenario.ts'
 
 /** A history with two replicas, in which the first worker learns the replica count at the start. */
@@ -187,4 +189,29 @@ test('`ReplicationObserver` credits a grant with a second WAIT on its connection
   expect(recordedAcks([1, 0], [2, 1])).toEqual([0])
   expect(recordedAcks([1, 0], [1, 0], [1, 1])).toEqual([0])
   expect(recordedAcks([1, new Error('UNBLOCKED')], [1, 1])).toEqual([null])
+})
+
+test('`ReplicationObserver` does not count the short WAIT of a renewal against the grant', () => {
+  const owner = '78b6ac03-0048-4fce-8428-bd40e0fef08f:1'
+  /** Returns the counts that are recorded for a script and the WAIT that follows it. */
+  const recordedAcks = (command: string[], acks: number) => {
+    const recorded: unknown[] = []
+    const observer = new ReplicationObserver({ seat: 1, way: 0 }, (event) => {
+      if (event.is === 'waited') recorded.push(event.acks)
+    })
+    const reply = (argv: string[], value: Reply['value']): void => {
+      const request = { connection: 1, name: argv[0] ?? '', argv, bytes: Buffer.of() }
+      observer.observe({ connection: 1, request, value, bytes: Buffer.of() })
+    }
+    reply([...command, '1', 'lock', '1200', owner], [1])
+    reply(['WAIT', '1', '250'], acks)
+    return recorded
+  }
+  for (const renewal of [lockRenew, mutexRenew]) {
+    const { sha, source } = rewritingTtl({ script: renewal.script, keys: [], args: [] }).script
+    expect(recordedAcks(['EVALSHA', sha], 0)).toEqual([])
+    expect(recordedAcks(['EVAL', source], 0)).toEqual([])
+    expect(recordedAcks(['EVALSHA', sha], 1)).toEqual([1])
+  }
+  expect(recordedAcks(['EVALSHA', lockAcquire.script.sha], 0)).toEqual([0])
 })
