@@ -108,6 +108,17 @@ test('a killed process delays a fair lock only once when its entries alternate w
   expect(await keys(fixture)).toEqual([])
 })
 
+test('skipping a dead fair lock waiter wakes the next one before its poll', async () => {
+  await using fixture = await openFixture()
+  const lease = await fixture.holdfast().fairLock(NAME).acquire()
+  const dying = await queueWaiters(fixture, 1, 300_000)
+  dying.kill()
+  await lease.release()
+  // The waiter sends the skip at its first poll, after 5 s, and would poll again after 10 s.
+  const next = fixture.holdfast().fairLock(NAME)
+  expect((await next.acquire({ signal: AbortSignal.timeout(7_000) })).held).toBe(true)
+})
+
 test('skipping an abandoned fair lock entry keeps the subscribed waiters of its process, and other processes', async () => {
   await using fixture = await openFixture()
   await fixture.holdfast().fairLock(NAME).acquire()

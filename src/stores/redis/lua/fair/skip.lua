@@ -15,10 +15,14 @@ if redis.call('exists', KEYS[1]) == 1 or redis.call('lindex', queue, 0) ~= head 
   return 0
 end
 local clientPrefix = string.match(head, '^[^:]*:?')
-for _, owner in ipairs(redis.call('lrange', queue, 0, -1)) do
+-- Rebuild the list, because one LREM for each dead waiter would take quadratic time.
+local owners = redis.call('lrange', queue, 0, -1)
+redis.call('del', queue)
+for _, owner in ipairs(owners) do
   if string.sub(owner, 1, #clientPrefix) == clientPrefix and not isAlive(owner) then
-    redis.call('lrem', queue, 1, owner)
     redis.call('zrem', deadlines, owner)
+  else
+    redis.call('rpush', queue, owner)
   end
 end
 notify(dropExpiredHeads(queue, deadlines, tonumber(ARGV[2])), ARGV[3], ARGV[4])
