@@ -64,6 +64,8 @@ async function join(nodes: readonly RedisServer[], group: ServerGroup, primaries
   const firstSlotOf = (index: number): number => Math.round((index * SLOTS) / primaries)
   for (const [index, node] of nodes.slice(0, primaries).entries())
     await node.send('CLUSTER', 'ADDSLOTSRANGE', firstSlotOf(index), firstSlotOf(index + 1) - 1)
+  // If all start at epoch 0, a replica can end up with its primary's epoch. Redis may then undo a TAKEOVER.
+  for (const [index, node] of nodes.entries()) await node.send('CLUSTER', 'SET-CONFIG-EPOCH', index + 1)
   for (const node of others) {
     const bus = /@(\d+)/.exec(String(await node.send('CLUSTER', 'NODES')))?.[1] ?? ''
     await first.send('CLUSTER', 'MEET', '127.0.0.1', group.portOf(node), bus)
