@@ -33,6 +33,12 @@ class History {
     )
   }
 
+  /** Skips the owner while no waiter is subscribed. */
+  skip(owner: string, atMs: number): unknown {
+    const operation = { op: 'fair.skip', name, owner } as const
+    return this.#step(fair.skip(this.state, operation, { ...clocks(atMs), isSubscribed: () => false }))
+  }
+
   get queue(): readonly (readonly [string, number | undefined])[] {
     const { owners = [], deadlines = new Map<string, number>() } = this.state.fair ?? {}
     return owners.map((owner) => [owner, deadlines.get(owner)] as const)
@@ -158,6 +164,22 @@ describe('the queue of a fair lock', () => {
     for (const owner of [A, B]) history.acquire(owner, 0)
     history.abandon(B, 0, { tombstoneMs: 0 })
     history.release(A, 0)
+    expect(history.state).toEqual(FREE)
+  })
+
+  test('leaves no state behind when several waiters of a dead client are skipped', () => {
+    const history = new History()
+    for (const owner of [A, B, C]) history.acquire(owner, 0)
+    history.release(A, 0)
+    expect(history.skip(B, 0)).toEqual({ outcome: 'skipped' })
+    expect(history.state).toEqual(FREE)
+  })
+
+  test('leaves no state behind when several waiters expire at once', () => {
+    const history = new History()
+    history.acquire(A, 0)
+    for (const owner of [B, C]) history.acquire(owner, 0, { waitMs: 1_000 })
+    history.release(A, 60_000)
     expect(history.state).toEqual(FREE)
   })
 })
