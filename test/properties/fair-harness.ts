@@ -146,7 +146,9 @@ export class FairHarness implements AsyncDisposable {
 function keysOf(snapshot: KeySnapshot): Keys {
   const keys = snapshot.map(([key, ttlMs, items, type]): [string, StoredKey] => {
     const value = decodeValue(type, items)
-    return [key, { type, value: type === 'zset' ? scoresOf(value) : value, ttlMs: roundToUnit(ttlMs) }]
+    // Only Redis has a TTL for the queue, so the model has none. fair-dead-waiters.test.ts checks it.
+    const modelTtlMs = key === QUEUE || key === DEADLINES ? -1 : roundToUnit(ttlMs)
+    return [key, { type, value: type === 'zset' ? scoresOf(value) : value, ttlMs: modelTtlMs }]
   })
   return Object.fromEntries(keys)
 }

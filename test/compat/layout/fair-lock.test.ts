@@ -1,7 +1,7 @@
 /** The fair lock's Redis layout, and how it works with a simulated Redisson client. */
 import { describe, expect, test } from 'vitest'
 import { PeerFairLock } from '../imitation/fair-lock.ts'
-import { hash, list } from '../imitation/snapshot.ts'
+import { hash } from '../imitation/snapshot.ts'
 import { eventually } from '../../support/eventually.ts'
 import { A, B, C, openHoldfast, setUpLayoutFixture } from './fixture.ts'
 
@@ -50,7 +50,10 @@ describe('the Redis layout of a fair lock', () => {
           ms >= before + wait + 60_000 - (after - before) - 1_000 && ms <= after + wait + 60_000,
       )
       expect(deadline).toEqual(expected)
-      expect(keys).toMatchObject({ [QUEUE]: list(owner), [DEADLINES]: { value: { [owner]: expected } } })
+      expect(keys).toMatchObject({
+        [QUEUE]: { type: 'list', value: [owner] },
+        [DEADLINES]: { value: { [owner]: expected } },
+      })
       const freed = await act(() => peer(A).unlock('1'))
       expect(freed.messages).toContainEqual({ channel: `redisson_lock__channel:{n}:${owner}`, payload: '0' })
       const lease = await waiting

@@ -1,13 +1,11 @@
 /**
  * Lock and mutex scripts with unrelated data under the name, no free memory, denied publishing, and the
- * maximum TTL. Also the fair lock's script for dead waiters.
+ * maximum TTL.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.ts'
 import * as scripts from '../../../../src/stores/redis/scripts.ts'
 import { raw, type Raw } from '../../../support/raw.ts'
-import { startRedis } from '../../../support/server.ts'
-import { channel, deadlines, queue, START } from './fair-names.ts'
 import { evaluate, hash, ScriptFixture, text, type Step } from './fixture.ts'
 import {
   TOMBSTONE_KEY,
@@ -344,45 +342,5 @@ describe('the maximum TTL, 2^53 - 1 ms', () => {
     await fixture.run(scripts.mutexRelease, mutexes.release({ keepMs: MAX_TTL_MS, tombstoneMs: MAX_TTL_MS }))
     await expectTtl(mutex)
     await expectTtl(MUTEX_TOMBSTONE_KEY)
-  })
-})
-
-// The fixture subscribes to all channels, so a test that needs a dead waiter starts its own server.
-describe('the fair/skip script', () => {
-  const [EXPIRED, LATER] = [START - 1, START + 1]
-
-  /** Queues the waiters with these deadlines, and skips the first. */
-  async function skipFirst(
-    redis: Raw,
-    waiters: Readonly<Record<string, number>>,
-    publish = 'PUBLISH',
-  ): Promise<void> {
-    for (const [owner, deadline] of Object.entries(waiters)) {
-      await redis.command('RPUSH', queue, owner)
-      await redis.command('ZADD', deadlines, deadline, owner)
-    }
-    const [owner = ''] = Object.keys(waiters)
-    await evaluate(redis, scripts.fairSkip, { lock, queue, deadlines, channel, publish, owner, nowMs: START })
-  }
-
-  test('keeps the first waiter queued if publishing fails', async () => {
-    await skipFirst(fixture.raw, { 'a:1': LATER }, 'NOT-A-COMMAND')
-    expect(await fixture.raw.command('LRANGE', queue, 0, -1)).toEqual(['a:1'])
-  })
-
-  test('removes the entries and deadlines of a dead client, and of no other', async () => {
-    await using server = await startRedis()
-    await using redis = await raw(server.port)
-    await skipFirst(redis, { 'a:1': LATER, 'ab:1': LATER, 'a:2': LATER })
-    expect(await redis.command('LRANGE', queue, 0, -1)).toEqual(['ab:1'])
-    expect(await redis.command('ZRANGE', deadlines, 0, -1)).toEqual(['ab:1'])
-  })
-
-  test("notifies only the first unexpired waiter among other clients' waiters", async () => {
-    await using server = await startRedis()
-    await using redis = await raw(server.port)
-    const messages = await redis.subscribe(`${channel}:c:1`, `${channel}:c:2`)
-    await skipFirst(redis, { 'a:1': EXPIRED, 'b:1': EXPIRED, 'c:1': LATER, 'c:2': LATER })
-    expect(await messages.take()).toEqual([{ channel: `${channel}:c:1`, payload: '0' }])
   })
 })

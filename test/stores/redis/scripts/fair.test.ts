@@ -18,6 +18,7 @@ beforeEach(async () => {
   startedAtMs = Date.now()
 })
 
+const DAY_MS = 86_400_000
 const keys = { lock, queue, deadlines }
 const scratchKey = 'redisson_unlock_latch:{orders:42}:spare'
 const tombstoneOf = (owner: string) => `redisson_unlock_latch:{orders:42}:${owner}`
@@ -28,8 +29,8 @@ const publishArgs = { channel, publish: 'PUBLISH' }
 const queueKeys = (scores: Readonly<Record<string, number>>): Record<string, Entry> => {
   const strings = Object.fromEntries(Object.entries(scores).map(([owner, ms]) => [owner, String(ms)]))
   return {
-    [queue]: { type: 'list', value: Object.keys(scores), ttl: 'none' },
-    [deadlines]: { type: 'zset', value: strings, ttl: 'none' },
+    [queue]: { type: 'list', value: Object.keys(scores), ttl: DAY_MS },
+    [deadlines]: { type: 'zset', value: strings, ttl: DAY_MS },
   }
 }
 
@@ -205,7 +206,7 @@ describe("fair lock deadlines follow Redisson's rules", () => {
     expect(await fixture.raw.command('EXISTS', scratchKey)).toBe(0)
   })
 
-  test('the same acquire and abandon steps leave the same keys as the simulated Redisson client', async () => {
+  test('the same acquire and abandon steps leave the same keys as the simulated Redisson client, but with a TTL on the queue', async () => {
     const peers = [A, B, C].map((owner) => new PeerFairLock(fixture.raw, lock, { owner }))
     await peers[0]?.tryWaiting({ now: START })
     await freeze()
@@ -221,7 +222,8 @@ describe("fair lock deadlines follow Redisson's rules", () => {
     await abandon(B)
     await fixture.raw.command('DEL', tombstoneOf(B))
     const ours = await fixture.act(() => Promise.resolve())
-    expect(ours.keys).toEqual(theirs.keys)
+    const withTtl = (key: string) => ({ [key]: { ...theirs.keys[key], ttl: DAY_MS } })
+    expect(ours.keys).toEqual({ ...theirs.keys, ...withTtl(queue), ...withTtl(deadlines) })
   })
 })
 

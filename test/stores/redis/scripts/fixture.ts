@@ -37,8 +37,8 @@ export interface RunOptions {
   readonly mayShorten?: boolean | undefined
 }
 
-/** Redisson gives these keys no TTL. */
-const KEYS_WITHOUT_TTL = /^redisson_lock_(queue|timeout|token):/
+/** Fencing tokens must never restart. */
+const KEYS_WITHOUT_TTL = /^redisson_lock_token:/
 
 const SNAPSHOT_SCRIPT = `
 local seen = {}

@@ -25,5 +25,6 @@ for _, owner in ipairs(owners) do
     redis.call('rpush', queue, owner)
   end
 end
+keepQueue(queue, deadlines)
 notify(dropExpiredHeads(queue, deadlines, tonumber(ARGV[2])), ARGV[3], ARGV[4])
 return 1

@@ -1,5 +1,16 @@
 -- A fair lock's queue in Redisson's format: a list of owners, and a sorted set with each owner's deadline.
 
+local QUEUE_TTL_MS = 86400000
+
+-- Gives the queue a TTL, so that it does not stay for ever after its waiters have died. Call this last, because
+-- rewriting a key removes its TTL. Extending only after half of the TTL keeps a waiter's polls free of writes.
+local function keepQueue(queue, deadlines)
+  if math.min(redis.call('pttl', queue), redis.call('pttl', deadlines)) < QUEUE_TTL_MS / 2 then
+    redis.call('pexpire', queue, QUEUE_TTL_MS)
+    redis.call('pexpire', deadlines, QUEUE_TTL_MS)
+  end
+end
+
 -- Repairs the queue if its list of owners and its set of deadlines differ in size, e.g. after a manual
 -- change. Afterwards each owner has one list entry and one deadline.
 local function repairQueue(queue, deadlines)

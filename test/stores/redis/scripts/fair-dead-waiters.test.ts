@@ -1,0 +1,97 @@
+/**
+ * How the fair lock scripts remove dead waiters. The script fixture subscribes to all channels, so no waiter is dead
+ * there.
+ */
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import * as scripts from '../../../../src/stores/redis/scripts.ts'
+import { raw, type Raw } from '../../../support/raw.ts'
+import { startRedis, type RedisServer } from '../../../support/server.ts'
+import { remainderOf } from '../../../support/ttl.ts'
+import { channel, deadlines, lock, queue, START } from './fair-names.ts'
+import { evaluate } from './fixture.ts'
+
+let server: RedisServer
+let redis: Raw
+
+beforeAll(async () => {
+  server = await startRedis()
+  redis = await raw(server.port)
+})
+afterAll(async () => {
+  await redis[Symbol.asyncDispose]()
+  await server.stop()
+})
+beforeEach(() => redis.command('FLUSHALL'))
+
+const DAY_MS = 86_400_000
+const [EXPIRED, LATER] = [START - 1, START + 1]
+const common = { lock, queue, deadlines, channel, publish: 'PUBLISH', nowMs: START }
+const waiting = { ...common, tombstone: 'tombstone', scratch: 'scratch', waitMs: 1_000, pollMs: 1_000 }
+
+const acquire = (owner: string) =>
+  evaluate(redis, scripts.fairAcquire, { ...waiting, owner, leaseMs: 60_000, join: 1, wasQueued: 0 })
+const abandon = (owner: string) => evaluate(redis, scripts.fairAbandon, { ...waiting, owner, tombstoneMs: 0 })
+const skip = (owner: string, publish = 'PUBLISH') =>
+  evaluate(redis, scripts.fairSkip, { ...common, owner, publish })
+
+/** Queues the waiters with these deadlines and without a TTL, as Redisson does. */
+async function seed(waiters: Readonly<Record<string, number>>): Promise<void> {
+  for (const [owner, deadline] of Object.entries(waiters)) {
+    await redis.command('RPUSH', queue, owner)
+    await redis.command('ZADD', deadlines, deadline, owner)
+  }
+}
+
+async function skipFirst(waiters: Readonly<Record<string, number>>, publish?: string): Promise<void> {
+  await seed(waiters)
+  await skip(Object.keys(waiters)[0] ?? '', publish)
+}
+
+describe('the fair/skip script', () => {
+  test('keeps the first waiter queued if publishing fails', async () => {
+    await skipFirst({ 'a:1': LATER }, 'NOT-A-COMMAND')
+    expect(await redis.command('LRANGE', queue, 0, -1)).toEqual(['a:1'])
+  })
+
+  test('removes the entries and deadlines of a dead client, and of no other', async () => {
+    await skipFirst({ 'a:1': LATER, 'ab:1': LATER, 'a:2': LATER })
+    expect(await redis.command('LRANGE', queue, 0, -1)).toEqual(['ab:1'])
+    expect(await redis.command('ZRANGE', deadlines, 0, -1)).toEqual(['ab:1'])
+  })
+
+  test("notifies only the first unexpired waiter among other clients' waiters", async () => {
+    const messages = await redis.subscribe(`${channel}:c:1`, `${channel}:c:2`)
+    await skipFirst({ 'a:1': EXPIRED, 'b:1': EXPIRED, 'c:1': LATER, 'c:2': LATER })
+    expect(await messages.take()).toEqual([{ channel: `${channel}:c:1`, payload: '0' }])
+  })
+})
+
+describe("the TTL of a fair lock's queue", () => {
+  const ttls = () => Promise.all([queue, deadlines].map((key) => redis.command('PTTL', key)))
+
+  test.each([
+    { step: 'a waiter joins', run: () => acquire('c:1') },
+    { step: 'the first waiter gets the lock', run: () => acquire('a:1') },
+    { step: 'the first waiter gives up', run: () => abandon('a:1') },
+    { step: 'the first waiter is skipped', run: () => skip('a:1') },
+  ])('is a day after $step', async ({ run }) => {
+    await seed({ 'a:1': LATER, 'b:1': START + 60_000 })
+    const startedAtMs = Date.now()
+    await run()
+    const day = remainderOf(DAY_MS, startedAtMs)
+    expect(await ttls()).toEqual([day, day])
+  })
+
+  test.each([
+    { leftMs: [0.6 * DAY_MS, 0.6 * DAY_MS], afterMs: 0.6 * DAY_MS },
+    { leftMs: [0.4 * DAY_MS, DAY_MS], afterMs: DAY_MS },
+    { leftMs: [DAY_MS, 0.4 * DAY_MS], afterMs: DAY_MS },
+  ])('is $afterMs ms after a poll that finds $leftMs', async ({ leftMs, afterMs }) => {
+    await seed({ 'a:1': LATER, 'b:1': LATER })
+    const startedAtMs = Date.now()
+    for (const [i, key] of [queue, deadlines].entries()) await redis.command('PEXPIRE', key, leftMs[i] ?? 0)
+    await acquire('b:1')
+    const expected = remainderOf(afterMs, startedAtMs)
+    expect(await ttls()).toEqual([expected, expected])
+  })
+})
