@@ -2,12 +2,12 @@
  * How the fair lock scripts remove dead waiters. The script fixture subscribes to all channels, so no waiter is dead
  * there.
  */
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import * as scripts from '../../../../src/stores/redis/scripts.ts'
 import { raw, type Raw } from '../../../support/raw.ts'
 import { startRedis, type RedisServer } from '../../../support/server.ts'
 import { remainderOf } from '../../../support/ttl.ts'
-import { channel, deadlines, lock, queue, START } from './fair-names.ts'
+import { channel, CLIENT, deadlines, lock, queue, START } from './fair-names.ts'
 import { evaluate } from './fixture.ts'
 
 let server: RedisServer
@@ -28,8 +28,8 @@ const [EXPIRED, LATER] = [START - 1, START + 1]
 const common = { lock, queue, deadlines, channel, publish: 'PUBLISH', nowMs: START }
 const waiting = { ...common, tombstone: 'tombstone', scratch: 'scratch', waitMs: 1_000, pollMs: 1_000 }
 
-const acquire = (owner: string) =>
-  evaluate(redis, scripts.fairAcquire, { ...waiting, owner, leaseMs: 60_000, join: 1, wasQueued: 0 })
+const acquire = (owner: string, join = 1) =>
+  evaluate(redis, scripts.fairAcquire, { ...waiting, owner, leaseMs: 60_000, join, wasQueued: 0 })
 const abandon = (owner: string) => evaluate(redis, scripts.fairAbandon, { ...waiting, owner, tombstoneMs: 0 })
 const skip = (owner: string, publish = 'PUBLISH') =>
   evaluate(redis, scripts.fairSkip, { ...common, owner, publish })
@@ -70,22 +70,22 @@ describe("the TTL of a fair lock's queue", () => {
   const ttls = () => Promise.all([queue, deadlines].map((key) => redis.command('PTTL', key)))
 
   test.each([
-    { step: 'a waiter joins', run: () => acquire('c:1') },
-    { step: 'the first waiter gets the lock', run: () => acquire('a:1') },
-    { step: 'the first waiter gives up', run: () => abandon('a:1') },
-    { step: 'the first waiter is skipped', run: () => skip('a:1') },
-  ])('is a day after $step', async ({ run }) => {
-    await seed({ 'a:1': LATER, 'b:1': START + 60_000 })
+    { step: 'a waiter joins', run: () => acquire('c:1'), lastMs: 3 * DAY_MS + 1_000 },
+    { step: 'the first waiter gets the lock', run: () => acquire('a:1'), lastMs: 3 * DAY_MS - 1_000 },
+    { step: 'the first waiter gives up', run: () => abandon('a:1'), lastMs: 3 * DAY_MS - 1_000 },
+    { step: 'the first waiter is skipped', run: () => skip('a:1'), lastMs: 3 * DAY_MS },
+  ])('ends a day after the last deadline once $step', async ({ run, lastMs }) => {
+    await seed({ 'a:1': START + DAY_MS, 'b:1': START + 3 * DAY_MS })
     const startedAtMs = Date.now()
     await run()
-    const day = remainderOf(DAY_MS, startedAtMs)
-    expect(await ttls()).toEqual([day, day])
+    const expected = remainderOf(lastMs + DAY_MS, startedAtMs)
+    expect(await ttls()).toEqual([expected, expected])
   })
 
   test.each([
     { leftMs: [0.6 * DAY_MS, 0.6 * DAY_MS], afterMs: 0.6 * DAY_MS },
-    { leftMs: [0.4 * DAY_MS, DAY_MS], afterMs: DAY_MS },
-    { leftMs: [DAY_MS, 0.4 * DAY_MS], afterMs: DAY_MS },
+    { leftMs: [0.4 * DAY_MS, DAY_MS], afterMs: DAY_MS + 1 },
+    { leftMs: [DAY_MS, 0.4 * DAY_MS], afterMs: DAY_MS + 1 },
   ])('is $afterMs ms after a poll that finds $leftMs', async ({ leftMs, afterMs }) => {
     await seed({ 'a:1': LATER, 'b:1': LATER })
     const startedAtMs = Date.now()
@@ -93,5 +93,23 @@ describe("the TTL of a fair lock's queue", () => {
     await acquire('b:1')
     const expected = remainderOf(afterMs, startedAtMs)
     expect(await ttls()).toEqual([expected, expected])
+  })
+
+  test.each([
+    { what: 'long past', deadline: START - 3 * DAY_MS, ttlMs: DAY_MS },
+    { what: 'beyond the largest TTL', deadline: 1e19, ttlMs: 2 ** 52 + DAY_MS },
+  ])('stays valid if the last deadline is $what', async ({ deadline, ttlMs }) => {
+    await seed({ 'a:1': deadline })
+    const startedAtMs = Date.now()
+    await abandon('b:1')
+    const expected = remainderOf(ttlMs, startedAtMs)
+    expect(await ttls()).toEqual([expected, expected])
+  })
+
+  test('costs a single attempt on a busy lock no write', async () => {
+    await acquire(`${CLIENT}:1`)
+    await redis.command('CONFIG', 'SET', 'min-replicas-to-write', 1)
+    onTestFinished(async () => void (await redis.command('CONFIG', 'SET', 'min-replicas-to-write', 0)))
+    expect(scripts.fairAcquire.decode(await acquire('b:1', 0))).toMatchObject({ outcome: 'busy' })
   })
 })

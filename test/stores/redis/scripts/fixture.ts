@@ -39,6 +39,8 @@ export interface RunOptions {
 
 /** Fencing tokens must never restart. */
 const KEYS_WITHOUT_TTL = /^redisson_lock_token:/
+/** These expire after the last deadline, which moves earlier when a waiter leaves. */
+const FAIR_QUEUE_KEYS = /^redisson_lock_(queue|timeout):/
 
 const SNAPSHOT_SCRIPT = `
 local seen = {}
@@ -118,6 +120,7 @@ export class ScriptFixture implements AsyncDisposable {
       if (expiresAt === undefined && !KEYS_WITHOUT_TTL.test(key))
         expect(old?.entry, `${key} is left without a TTL`).toMatchObject({ ttl: 'none' })
       if (old?.expiresAt === undefined || expiresAt === undefined || mayShorten) continue
+      if (FAIR_QUEUE_KEYS.test(key)) continue
       expect(expiresAt, `the TTL of ${key} is shortened`).toBeGreaterThanOrEqual(old.expiresAt)
     }
   }

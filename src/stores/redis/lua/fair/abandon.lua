@@ -17,7 +17,7 @@ repairQueue(queue, deadlines)
 local wasHead = redis.call('lindex', queue, 0) == owner
 local nowMs, ttlMs = tonumber(ARGV[4]), redis.call('pttl', lock)
 local dequeued = dequeue(queue, deadlines, KEYS[5], owner, tonumber(ARGV[2]), nowMs + math.max(0, ttlMs))
-keepQueue(queue, deadlines)
+keepQueue(queue, deadlines, nowMs)
 if not dequeued and not freed then
   return 0
 end

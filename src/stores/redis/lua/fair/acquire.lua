@@ -43,7 +43,7 @@ if ttlMs == -2 and (not head or head == owner) then
   redis.call('hset', lock, owner, 1)
   redis.call('pexpire', lock, ARGV[2])
   local dequeued = (head or headChanged) and dequeue(queue, deadlines, KEYS[5], owner, waitMs, nowMs + leaseMs)
-  keepQueue(queue, deadlines)
+  keepQueue(queue, deadlines, nowMs)
   head = dequeued and redis.call('lindex', queue, 0)
   if head and needsWakeUp(leaseMs, msUntilDeadline(deadlines, head, nowMs), pollMs) then
     notify(head, ARGV[7], ARGV[8])
@@ -52,7 +52,7 @@ if ttlMs == -2 and (not head or head == owner) then
 end
 local options = {head = head, ttlMs = ttlMs, waitMs = waitMs, nowMs = nowMs, scratch = KEYS[5]}
 local estimatedWaitMs = ARGV[5] == '1' and enqueue(queue, deadlines, owner, options)
-keepQueue(queue, deadlines)
+keepQueue(queue, deadlines, nowMs)
 if headChanged and head and head ~= owner and needsWakeUp(ttlMs, headRemainingMs, pollMs) then
   notify(head, ARGV[7], ARGV[8])
 end

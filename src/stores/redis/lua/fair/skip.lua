@@ -6,7 +6,7 @@
 -- RETURNS 0: kept
 -- INCLUDE: fair/queue
 -- INCLUDE: fair/notify
-local queue, deadlines, head = KEYS[2], KEYS[3], ARGV[1]
+local queue, deadlines, head, nowMs = KEYS[2], KEYS[3], ARGV[1], tonumber(ARGV[2])
 -- Publishing to the waiter's channel also checks that it is alive: PUBLISH returns 0 if there is no subscriber.
 local function isAlive(owner)
   return redis.pcall(ARGV[4], ARGV[3] .. ':' .. owner, '0') ~= 0
@@ -25,6 +25,6 @@ for _, owner in ipairs(owners) do
     redis.call('rpush', queue, owner)
   end
 end
-keepQueue(queue, deadlines)
-notify(dropExpiredHeads(queue, deadlines, tonumber(ARGV[2])), ARGV[3], ARGV[4])
+keepQueue(queue, deadlines, nowMs)
+notify(dropExpiredHeads(queue, deadlines, nowMs), ARGV[3], ARGV[4])
 return 1

@@ -1,13 +1,20 @@
 -- A fair lock's queue in Redisson's format: a list of owners, and a sorted set with each owner's deadline.
 
-local QUEUE_TTL_MS = 86400000
+local HALF_A_DAY_MS = 43200000
 
--- Gives the queue a TTL, so that it does not stay for ever after its waiters have died. Call this last, because
--- rewriting a key removes its TTL. Extending only after half of the TTL keeps a waiter's polls free of writes.
-local function keepQueue(queue, deadlines)
-  if math.min(redis.call('pttl', queue), redis.call('pttl', deadlines)) < QUEUE_TTL_MS / 2 then
-    redis.call('pexpire', queue, QUEUE_TTL_MS)
-    redis.call('pexpire', deadlines, QUEUE_TTL_MS)
+-- Makes the queue expire at least 12 hours after its last entry, so that dead waiters do not leave it behind for ever.
+-- Adding twice that keeps most polls free of writes. Call this last, because rewriting a key removes its TTL.
+local function keepQueue(queue, deadlines, nowMs)
+  local last = redis.call('zrange', deadlines, -1, -1, 'withscores')[2]
+  if not last then
+    return
+  end
+  -- Deadlines add up, and can exceed the largest TTL.
+  local neededMs = math.min(math.max(0, last - nowMs), 2 ^ 52) + HALF_A_DAY_MS
+  if math.min(redis.call('pttl', queue), redis.call('pttl', deadlines)) < neededMs then
+    local ttlMs = string.format('%.0f', neededMs + HALF_A_DAY_MS)
+    redis.call('pexpire', queue, ttlMs)
+    redis.call('pexpire', deadlines, ttlMs)
   end
 end
 
