@@ -48,6 +48,23 @@ async function skipFirst(waiters: Readonly<Record<string, number>>, publish?: st
 }
 
 describe('the fair/skip script', () => {
+  test('keeps a subscribed first waiter queued, and notifies that waiter if the lock is free', async () => {
+    const messages = await redis.subscribe(`${channel}:a:1`, `${channel}:a:2`)
+    const skipped = async (owner: string) => [
+      scripts.fairSkip.decode(await skip(owner)),
+      await messages.take(),
+    ]
+    const kept = { outcome: 'kept' }
+    await acquire(`${CLIENT}:1`)
+    await seed({ 'a:1': LATER })
+    expect(await skipped('a:1')).toEqual([kept, []])
+    await redis.command('DEL', lock)
+    expect(await skipped('a:1')).toEqual([kept, [{ channel: `${channel}:a:1`, payload: '0' }]])
+    expect(await redis.command('LRANGE', queue, 0, -1)).toEqual(['a:1'])
+    expect(await skipped('a:2')).toEqual([kept, []])
+    messages.close()
+  })
+
   test('keeps the first waiter queued if publishing fails', async () => {
     await skipFirst({ 'a:1': LATER }, 'NOT-A-COMMAND')
     expect(await redis.command('LRANGE', queue, 0, -1)).toEqual(['a:1'])
@@ -109,7 +126,9 @@ describe("the TTL of a fair lock's queue", () => {
   test('costs a single attempt on a busy lock no write', async () => {
     await acquire(`${CLIENT}:1`)
     await redis.command('CONFIG', 'SET', 'min-replicas-to-write', 1)
-    onTestFinished(async () => void (await redis.command('CONFIG', 'SET', 'min-replicas-to-write', 0)))
+    onTestFinished(async () => {
+      await redis.command('CONFIG', 'SET', 'min-replicas-to-write', 0)
+    })
     expect(scripts.fairAcquire.decode(await acquire('b:1', 0))).toMatchObject({ outcome: 'busy' })
   })
 })

@@ -548,23 +548,6 @@ describe('the fair/force script', () => {
   })
 })
 
-describe('the fair/skip script', () => {
-  const skip = (owner: string) =>
-    fixture.run(scripts.fairSkip, { ...keys, ...publishArgs, owner, nowMs: START })
-
-  test('keeps a subscribed first waiter queued, and notifies that waiter if the lock is free', async () => {
-    await acquire(A)
-    await acquire(B)
-    expect(await skip(B)).toMatchObject({ reply: { outcome: 'kept' }, messages: [] })
-    await release(A)
-    // The fixture subscribes to all channels, so every waiter counts as subscribed.
-    const kept = await skip(B)
-    expect(kept).toMatchObject({ reply: { outcome: 'kept' }, messages: [toHead(B)] })
-    expect(kept.keys[queue]?.value).toEqual([B])
-    expect(await skip(C)).toMatchObject({ reply: { outcome: 'kept' }, messages: [] })
-  })
-})
-
 describe('the fair/abandon script', () => {
   test('adjusts the deadlines of later waiters only once when the script runs twice (fault 72)', async () => {
     await acquire(A)
