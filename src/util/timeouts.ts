@@ -7,6 +7,8 @@ const STALL_THRESHOLD_MS = 5
  * its reply.
  */
 const MAX_STALL_GRACE_MS = 100
+/** Node rounds a timer's start down, so it can fire this much early. Only a fake timer fires earlier. */
+const MAX_EARLY_MS = 2
 
 /**
  * How long to postpone a deadline that is checked late; 0 if the check is on time. While the event loop was
@@ -41,7 +43,7 @@ interface TimerOptions {
  */
 export const RENEWAL_STEP: TimerOptions = { clock: systemClock, keepAlive: false, slices: 4 }
 
-/** Sets the timeout of a wait for I/O. Unlike a plain timer, it grants {@link stallGraceMs} once. */
+/** Sets the timeout of a wait for I/O. Unlike a plain timer, it is never early, and grants {@link stallGraceMs} once. */
 export function setReplyTimer(
   onTimeout: () => void,
   timeoutMs: number,
@@ -50,6 +52,12 @@ export function setReplyTimer(
   const sliceMs = timeoutMs / slices
   let deadlineMs = clock.now() + sliceMs
   const onDeadline = (): void => {
+    const earlyMs = deadlineMs - clock.now()
+    // A timeout just before a call's `waitTime` ends would count as an outage.
+    if (earlyMs > 0 && earlyMs <= MAX_EARLY_MS) {
+      timer = clock.setTimer(onDeadline, 1, keepAlive)
+      return
+    }
     const graceMs = stallGraceMs(deadlineMs, clock.now())
     slices -= 1
     deadlineMs = clock.now() + sliceMs
