@@ -51,7 +51,7 @@ describe('the Redis layout of a fair lock', () => {
       )
       expect(deadline).toEqual(expected)
       expect(keys).toMatchObject({
-        [QUEUE]: { type: 'list', value: [owner] },
+        [QUEUE]: { type: 'list', value: [owner], ttl: expect.any(Number) as number },
         [DEADLINES]: { value: { [owner]: expected } },
       })
       const freed = await act(() => peer(A).unlock('1'))

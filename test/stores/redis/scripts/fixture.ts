@@ -41,6 +41,7 @@ export interface RunOptions {
 const KEYS_WITHOUT_TTL = /^redisson_lock_token:/
 /** These expire after the last deadline, which moves earlier when a waiter leaves. */
 const FAIR_QUEUE_KEYS = /^redisson_lock_(queue|timeout):/
+const MIN_QUEUE_TTL_MS = 12 * 3_600_000
 
 const SNAPSHOT_SCRIPT = `
 local seen = {}
@@ -120,8 +121,8 @@ export class ScriptFixture implements AsyncDisposable {
       if (expiresAt === undefined && !KEYS_WITHOUT_TTL.test(key))
         expect(old?.entry, `${key} is left without a TTL`).toMatchObject({ ttl: 'none' })
       if (old?.expiresAt === undefined || expiresAt === undefined || mayShorten) continue
-      if (FAIR_QUEUE_KEYS.test(key)) continue
-      expect(expiresAt, `the TTL of ${key} is shortened`).toBeGreaterThanOrEqual(old.expiresAt)
+      const earliestMs = FAIR_QUEUE_KEYS.test(key) ? this.#snapshotAtMs + MIN_QUEUE_TTL_MS : old.expiresAt
+      expect(expiresAt, `the TTL of ${key} is shortened`).toBeGreaterThanOrEqual(earliestMs)
     }
   }
 

@@ -15,6 +15,7 @@ const OBJECTS: Record<string, (holdfast: Holdfast) => Acquirable> = {
   'fair lock': (holdfast) => holdfast.fairLock('a'),
   'spin lock': (holdfast) => holdfast.spinLock('a'),
   'write lock': (holdfast) => holdfast.readWriteLock('a').write,
+  'multi-lock': (holdfast) => holdfast.multiLock([holdfast.mutex('a'), holdfast.mutex('b')]),
   'red lock': (holdfast) => holdfast.redLock('a', [holdfast]),
   semaphore: (holdfast) => holdfast.semaphore('a', { permits: 1 }),
   'permit semaphore': (holdfast) => holdfast.permitSemaphore('a', { permits: 1 }),
