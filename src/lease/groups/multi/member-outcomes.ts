@@ -3,7 +3,7 @@ import { beginWait } from '../../commands/call-events.ts'
 import type { ServerFailure } from '../../commands/failures.ts'
 import { Busy, type LockCall } from '../../waiting/lock-call.ts'
 import type { LockRuntime } from '../../waiting/lock-runtime.ts'
-import { Outage, UNRESPONSIVE_AFTER_MS } from '../../waiting/outage.ts'
+import { Outage } from '../../waiting/outage.ts'
 import type { GroupMember } from '../member.ts'
 
 /** The refusal of one member of a multi-lock. */
@@ -74,8 +74,6 @@ export class MemberOutcomes {
 
   /** Whether earlier waits have left the request so little of `waitTime` that their cause stands. */
   get #wasCutShort(): boolean {
-    const { clock, settings } = this.#runtime
-    const limitMs = Math.min(UNRESPONSIVE_AFTER_MS, settings.commandTimeout)
-    return this.#hadWaited && this.#call.overdue && clock.now() - this.#requestedAtMs < limitMs
+    return this.#hadWaited && this.#outage.hadNoTimeToReply(this.#call, this.#requestedAtMs)
   }
 }
