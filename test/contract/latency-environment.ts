@@ -168,7 +168,10 @@ function addLatency(engine: Engine, clock: Clock, oneWayMs: number): () => void 
   const travel = () => pause(clock, oneWayMs, true)
   let failed = false
   engine.execute = async (operation, delivery) => {
+    // A caller that gives up while its request travels must know that the request may take effect.
+    delivery.sends += 1
     await travel()
+    delivery.sends -= 1
     if (failed) return new Promise(() => undefined)
     const reply = await execute(operation, delivery)
     await travel()

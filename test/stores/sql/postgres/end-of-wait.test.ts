@@ -103,6 +103,6 @@ test('answered retries on a locked row do not hide that row', async () => {
   await client.connect()
   await untilLeft(3_000)
   await client.query('BEGIN; SELECT 1 FROM holdfast_locks FOR UPDATE')
-  expect(await result).toMatchObject({ ...UNAVAILABLE, message: expect.stringContaining('keeps the row') })
+  expect(String(await result)).toMatch(/^UnavailableError: .*keeps the row/)
   await client.end()
 })

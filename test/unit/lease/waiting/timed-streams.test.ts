@@ -1,0 +1,128 @@
+/** If timed calls arrive faster than the store answers, the first one in the queue never has time for an attempt. */
+import { describe, expect, test, vi } from 'vitest'
+import { recordSend } from '../../../../src/engine/delivery.ts'
+import { connect, ManualClock, type Holdfast } from '../../../../src/index.ts'
+import {
+  engineOf,
+  memoryLatencyEnvironment,
+  type LatencyEnvironment,
+} from '../../../contract/latency-environment.ts'
+
+const GAP_MS = 50
+const ONE_WAY_MS = 40
+
+interface Grant {
+  release(): Promise<unknown>
+}
+interface Acquirable {
+  acquire(): Promise<Grant>
+  tryAcquire(options: { waitTime: number; pollInterval: number }): Promise<Grant | null>
+}
+type Make = (holdfast: Holdfast) => Acquirable
+
+const lock: Make = (holdfast) => holdfast.lock('a')
+const write: Make = (holdfast) => holdfast.readWriteLock('a').write
+const multiLock: Make = (holdfast) => holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')])
+
+/** Each object, and what its holder takes if that differs. */
+const OBJECTS: Record<string, readonly [own: Make, held?: Make]> = {
+  lock: [lock],
+  mutex: [(holdfast) => holdfast.mutex('a')],
+  'write lock': [write],
+  'read lock': [(holdfast) => holdfast.readWriteLock('a').read, write],
+  'multi-lock': [multiLock],
+  'red lock': [(holdfast) => holdfast.redLock('a', [holdfast])],
+  semaphore: [(holdfast) => holdfast.semaphore('a', { permits: 1 })],
+  'permit semaphore': [(holdfast) => holdfast.permitSemaphore('a', { permits: 1 })],
+}
+
+async function outcomeOf(object: Acquirable, waitTime: number): Promise<string> {
+  try {
+    const grant = await object.tryAcquire({ waitTime, pollInterval: 200 })
+    await grant?.release()
+    return grant === null ? 'busy' : 'granted'
+  } catch (error) {
+    return (error as Error).name
+  }
+}
+
+/** Starts a call every `GAP_MS`, and calls `change` on the way. Returns the outcomes of calls that began and ended later. */
+async function stream(env: LatencyEnvironment, object: Acquirable, waitTime: number, change: () => unknown) {
+  const calls = []
+  for (let ms = 0; ms < 8_000; ms += GAP_MS) {
+    if (ms === 2_000) change()
+    calls.push(outcomeOf(object, waitTime))
+    await env.sleep(GAP_MS)
+  }
+  // The last callers have nobody behind them, and so prove nothing.
+  return new Set((await Promise.all(calls)).slice(3_000 / GAP_MS, -2_000 / GAP_MS))
+}
+
+describe.each(Object.entries(OBJECTS))('a stream of calls for a %s', (_, [make, makeHeld = make]) => {
+  describe.each([400, 1_500])('with a waitTime of %i ms', (waitTime) => {
+    const outcomesAfter = async (event: 'nothing' | 'release' | 'outage') => {
+      await using env = memoryLatencyEnvironment()
+      const grant = await makeHeld(await env.near()).acquire()
+      const distant = await env.distant(ONE_WAY_MS)
+      const changes = {
+        nothing: () => undefined,
+        release: () => grant.release(),
+        outage: () => distant.fail(),
+      }
+      return await env.run(stream(env, make(distant.holdfast), waitTime, changes[event]))
+    }
+
+    test('sees no outage while it is held', async () => {
+      expect(await outcomesAfter('nothing')).toEqual(new Set(['busy']))
+    })
+
+    test('gets it once it is free', async () => {
+      const outcomes = await outcomesAfter('release')
+      outcomes.delete('busy')
+      expect(outcomes).toEqual(new Set(['granted']))
+    })
+
+    test('notices an outage', async () => {
+      expect([...(await outcomesAfter('outage'))]).toEqual([
+        expect.stringMatching(/^(Unavailable|Quorum)Error$/),
+      ])
+    })
+  })
+})
+
+/** Lets callers wait for a held lock. From then on, the store answers nothing until `heal` is called. */
+async function waitOnSilentStore(make: Make, waitTimes: readonly number[]) {
+  const clock = new ManualClock()
+  const url = `memory:${crypto.randomUUID()}`
+  const [holder, waiter] = [await connect(url, { clock }), await connect(url, { clock })]
+  const grant = await make(holder).acquire()
+  const granted: number[] = []
+  const outcomes = waitTimes.map(async (waitTime, index) => {
+    const outcome = await outcomeOf(make(waiter), waitTime)
+    if (outcome === 'granted') granted.push(index)
+    return outcome
+  })
+  await clock.advance(1)
+  const spy = vi.spyOn(engineOf(waiter), 'execute').mockImplementation((_operation, delivery) => {
+    recordSend(delivery, clock.now())
+    return new Promise(() => undefined)
+  })
+  return { clock, grant, granted, outcomes, heal: () => spy.mockRestore() }
+}
+
+test('only callers that are about to time out are overtaken', async () => {
+  const { clock, grant, granted, heal } = await waitOnSilentStore(lock, [400, 700, 2_000, 9_000, 3_000])
+  await clock.advance(398)
+  heal()
+  await grant.release()
+  await clock.advance(100)
+  expect(granted.filter((index) => index !== 1)).toEqual([2, 3, 4])
+  expect(granted[0]).toBe(2)
+})
+
+test('a multi-lock reports an outage although its last retry has just been sent', async () => {
+  // The attempt at 200 ms times out at 3,200 ms.
+  const { clock, outcomes } = await waitOnSilentStore(multiLock, [3_600])
+  await clock.advance(3_600)
+  expect(await outcomes[0]).toBe('UnavailableError')
+})
