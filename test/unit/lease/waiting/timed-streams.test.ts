@@ -126,3 +126,26 @@ test('a multi-lock reports an outage although its last retry has just been sent'
   await clock.advance(3_600)
   expect(await outcomes[0]).toBe('UnavailableError')
 })
+
+test.each(['lock', 'semaphore', 'permit semaphore'])(
+  'a stream of calls for a %s still gets turns beside faster processes after it has had timeouts',
+  async (kind) => {
+    const [make = lock] = OBJECTS[kind] ?? []
+    await using env = memoryLatencyEnvironment()
+    const rivals = [make(await env.near()), make(await env.near())]
+    const object = make((await env.distant(10)).holdfast)
+    const longHold = await make(await env.near()).acquire()
+    let isRunning = true
+    const loops = rivals.map(async (rival) => {
+      while (isRunning) {
+        const grant = await rival.acquire()
+        await env.sleep(33)
+        await grant.release()
+      }
+    })
+    const outcomes = await env.run(stream(env, object, 1_410, () => longHold.release()))
+    isRunning = false
+    await env.run(Promise.all(loops))
+    expect(outcomes).toEqual(new Set(['granted']))
+  },
+)
