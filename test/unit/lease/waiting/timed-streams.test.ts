@@ -22,6 +22,7 @@ type Make = (holdfast: Holdfast) => Acquirable
 
 const lock: Make = (holdfast) => holdfast.lock('a')
 const write: Make = (holdfast) => holdfast.readWriteLock('a').write
+const semaphore: Make = (holdfast) => holdfast.semaphore('a', { permits: 1 })
 const multiLock: Make = (holdfast) => holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')])
 
 /** Each object, and what its holder takes if that differs. */
@@ -32,7 +33,7 @@ const OBJECTS: Record<string, readonly [own: Make, held?: Make]> = {
   'read lock': [(holdfast) => holdfast.readWriteLock('a').read, write],
   'multi-lock': [multiLock],
   'red lock': [(holdfast) => holdfast.redLock('a', [holdfast])],
-  semaphore: [(holdfast) => holdfast.semaphore('a', { permits: 1 })],
+  semaphore: [semaphore],
   'permit semaphore': [(holdfast) => holdfast.permitSemaphore('a', { permits: 1 })],
 }
 
@@ -119,6 +120,19 @@ test('only callers that are about to time out are overtaken', async () => {
   expect(granted.filter((index) => index !== 1)).toEqual([2, 3, 4])
   expect(granted[0]).toBe(2)
 })
+
+test.each(Object.entries({ lock, semaphore }))(
+  'a %s returns to arrival order after a grant',
+  async (_, make) => {
+    const { clock, grant, granted, heal } = await waitOnSilentStore(make, [400, 2_000, 1_300, 9_000])
+    await clock.advance(398)
+    heal()
+    await clock.advance(500)
+    await grant.release()
+    await clock.advance(100)
+    expect(granted).toEqual([1, 2, 3])
+  },
+)
 
 test('a multi-lock reports an outage although its last retry has just been sent', async () => {
   // The attempt at 200 ms times out at 3,200 ms.
