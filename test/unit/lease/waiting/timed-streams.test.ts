@@ -111,26 +111,37 @@ async function waitOnSilentStore(make: Make, waitTimes: readonly number[]) {
   return { clock, grant, granted, outcomes, heal: () => spy.mockRestore() }
 }
 
-test('only callers that are about to time out are overtaken', async () => {
-  const { clock, grant, granted, heal } = await waitOnSilentStore(lock, [400, 700, 2_000, 9_000, 3_000])
-  await clock.advance(398)
-  heal()
-  await grant.release()
-  await clock.advance(100)
-  expect(granted.filter((index) => index !== 1)).toEqual([2, 3, 4])
-  expect(granted[0]).toBe(2)
-})
+test.each([
+  { ending: [380, 400], first: 700 },
+  { ending: [360, 380, 400], first: 2_000 },
+])(
+  'after the attempts of $ending.length callers, the one that waits $first ms goes first',
+  async ({ ending, first }) => {
+    const waitTimes = [...ending, 700, 2_000, 9_000, 3_000]
+    const { clock, grant, granted, heal } = await waitOnSilentStore(lock, waitTimes)
+    await clock.advance(398)
+    heal()
+    await grant.release()
+    await clock.advance(100)
+    const order = granted.map((index) => waitTimes[index])
+    expect(order[0]).toBe(first)
+    expect(order.filter((waitTime) => waitTime !== 700)).toEqual([2_000, 9_000, 3_000])
+  },
+)
 
 test.each(Object.entries({ lock, semaphore }))(
   'a %s returns to arrival order after a grant',
   async (_, make) => {
-    const { clock, grant, granted, heal } = await waitOnSilentStore(make, [400, 2_000, 1_300, 9_000])
+    const { clock, grant, granted, heal } = await waitOnSilentStore(
+      make,
+      [360, 380, 400, 2_000, 1_300, 9_000],
+    )
     await clock.advance(398)
     heal()
     await clock.advance(500)
     await grant.release()
     await clock.advance(100)
-    expect(granted).toEqual([1, 2, 3])
+    expect(granted).toEqual([3, 4, 5])
   },
 )
 
@@ -141,13 +152,20 @@ test('a multi-lock reports an outage although its last retry has just been sent'
   expect(await outcomes[0]).toBe('UnavailableError')
 })
 
-test.each(['lock', 'semaphore', 'permit semaphore'])(
-  'a stream of calls for a %s still gets turns beside faster processes after it has had timeouts',
-  async (kind) => {
+// At 40 ms, a semaphore cannot serve all calls, because each grant and each release takes a round trip.
+test.each([
+  ['lock', 40, ['granted']],
+  ['semaphore', 10, ['granted']],
+  ['semaphore', 40, ['busy', 'granted']],
+  ['permit semaphore', 10, ['granted']],
+  ['permit semaphore', 40, ['busy', 'granted']],
+])(
+  'a stream of calls for a %s that is %i ms away still gets turns beside faster processes after it has had timeouts',
+  async (kind, oneWayMs, expected) => {
     const [make = lock] = OBJECTS[kind] ?? []
     await using env = memoryLatencyEnvironment()
     const rivals = [make(await env.near()), make(await env.near())]
-    const object = make((await env.distant(10)).holdfast)
+    const object = make((await env.distant(oneWayMs)).holdfast)
     const longHold = await make(await env.near()).acquire()
     let isRunning = true
     const loops = rivals.map(async (rival) => {
@@ -160,6 +178,6 @@ test.each(['lock', 'semaphore', 'permit semaphore'])(
     const outcomes = await env.run(stream(env, object, 1_410, () => longHold.release()))
     isRunning = false
     await env.run(Promise.all(loops))
-    expect(outcomes).toEqual(new Set(['granted']))
+    expect(outcomes).toEqual(new Set(expected))
   },
 )
