@@ -21,6 +21,7 @@ interface Acquirable {
 type Make = (holdfast: Holdfast) => Acquirable
 
 const lock: Make = (holdfast) => holdfast.lock('a')
+const mutex: Make = (holdfast) => holdfast.mutex('a')
 const write: Make = (holdfast) => holdfast.readWriteLock('a').write
 const semaphore: Make = (holdfast) => holdfast.semaphore('a', { permits: 1 })
 const multiLock: Make = (holdfast) => holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')])
@@ -28,7 +29,7 @@ const multiLock: Make = (holdfast) => holdfast.multiLock([holdfast.lock('a'), ho
 /** Each object, and what its holder takes if that differs. */
 const OBJECTS: Record<string, readonly [own: Make, held?: Make]> = {
   lock: [lock],
-  mutex: [(holdfast) => holdfast.mutex('a')],
+  mutex: [mutex],
   'write lock': [write],
   'read lock': [(holdfast) => holdfast.readWriteLock('a').read, write],
   'multi-lock': [multiLock],
@@ -48,9 +49,15 @@ async function outcomeOf(object: Acquirable, waitTime: number): Promise<string> 
 }
 
 /** Starts a call every `GAP_MS`, and calls `change` on the way. Returns the outcomes of calls that began and ended later. */
-async function stream(env: LatencyEnvironment, object: Acquirable, waitTime: number, change: () => unknown) {
+async function stream(
+  env: LatencyEnvironment,
+  object: Acquirable,
+  waitTime: number,
+  change: () => unknown,
+  durationMs = 8_000,
+) {
   const calls = []
-  for (let ms = 0; ms < 8_000; ms += GAP_MS) {
+  for (let ms = 0; ms < durationMs; ms += GAP_MS) {
     if (ms === 2_000) change()
     calls.push(outcomeOf(object, waitTime))
     await env.sleep(GAP_MS)
@@ -91,6 +98,37 @@ describe.each(Object.entries(OBJECTS))('a stream of calls for a %s', (_, [make, 
   })
 })
 
+describe.each(Object.entries({ mutex, write, semaphore }))('a stream of calls for a free %s', (_, make) => {
+  test.each([150, 350])('keeps getting it from %i ms away', async (oneWayMs) => {
+    await using env = memoryLatencyEnvironment()
+    const object = make((await env.distant(oneWayMs)).holdfast)
+    const outcomes = await env.run(stream(env, object, 2_000, () => undefined, 16_000))
+    expect(outcomes).toContain('granted')
+  })
+})
+
+test.each(Object.entries(OBJECTS))(
+  'a short call for a %s reports an outage if earlier calls have long had no reply',
+  async (_, [make]) => {
+    const clock = new ManualClock()
+    const holdfast = await connect(`memory:${crypto.randomUUID()}`, { clock })
+    silence(holdfast, clock)
+    // A semaphore's callers queue only once 64 attempts are in flight.
+    for (let i = 0; i < 64; i++) void outcomeOf(make(holdfast), 5_000)
+    await clock.advance(400)
+    const outcome = outcomeOf(make(holdfast), 200)
+    await clock.advance(300)
+    expect(await outcome).toMatch(/^(Unavailable|Quorum)Error$/)
+  },
+)
+
+function silence(holdfast: Holdfast, clock: ManualClock) {
+  return vi.spyOn(engineOf(holdfast), 'execute').mockImplementation((_operation, delivery) => {
+    recordSend(delivery, clock.now())
+    return new Promise(() => undefined)
+  })
+}
+
 /** Lets callers wait for a held lock. From then on, the store answers nothing until `heal` is called. */
 async function waitOnSilentStore(make: Make, waitTimes: readonly number[]) {
   const clock = new ManualClock()
@@ -104,10 +142,7 @@ async function waitOnSilentStore(make: Make, waitTimes: readonly number[]) {
     return outcome
   })
   await clock.advance(1)
-  const spy = vi.spyOn(engineOf(waiter), 'execute').mockImplementation((_operation, delivery) => {
-    recordSend(delivery, clock.now())
-    return new Promise(() => undefined)
-  })
+  const spy = silence(waiter, clock)
   return { clock, grant, granted, outcomes, heal: () => spy.mockRestore() }
 }
 
