@@ -180,6 +180,34 @@ test.each(Object.entries({ lock, semaphore }))(
   },
 )
 
+describe.each(Object.entries({ lock, semaphore }))('after three wasted attempts, a %s', (_, make) => {
+  /** Returns the positions in `waitTimes` of the callers that are granted, if the holder releases at `releaseAtMs`. */
+  const grantOrder = async (waitTimes: readonly number[], releaseAtMs: number) => {
+    const wasted = [360, 380, 400]
+    const { clock, grant, granted, heal } = await waitOnSilentStore(make, [...wasted, ...waitTimes])
+    await clock.advance(398)
+    heal()
+    await clock.advance(releaseAtMs - 399)
+    await grant.release()
+    await clock.advance(100)
+    return granted.map((index) => index - wasted.length)
+  }
+
+  test('keeps its order when a caller other than the first one times out', async () => {
+    // At 850 ms, the second caller has less than 500 ms left.
+    expect(await grantOrder([2_000, 1_300, 9_000, 850], 900)).toEqual([0, 1, 2])
+  })
+
+  test('still prefers a caller with enough time after a refusal', async () => {
+    // The first caller is refused, and leaves when the second has 300 ms left.
+    expect(await grantOrder([1_000, 1_300, 9_000], 1_050)).toEqual([2, 1])
+  })
+
+  test('serves callers with the same deadline in arrival order', async () => {
+    expect(await grantOrder([700, 700, 700], 450)).toEqual([0, 1, 2])
+  })
+})
+
 test('a multi-lock reports an outage although its last retry has just been sent', async () => {
   // The attempt at 200 ms times out at 3,200 ms.
   const { clock, outcomes } = await waitOnSilentStore(multiLock, [3_600])
