@@ -15,7 +15,7 @@ interface Grant {
   release(): Promise<unknown>
 }
 interface Acquirable {
-  acquire(): Promise<Grant>
+  acquire(options?: { signal: AbortSignal }): Promise<Grant>
   tryAcquire(options: { waitTime: number; pollInterval: number }): Promise<Grant | null>
 }
 type Make = (holdfast: Holdfast) => Acquirable
@@ -119,6 +119,33 @@ test.each(Object.entries(OBJECTS))(
     const outcome = outcomeOf(make(holdfast), 200)
     await clock.advance(300)
     expect(await outcome).toMatch(/^(Unavailable|Quorum)Error$/)
+  },
+)
+
+test.each(Object.entries({ mutex, write, semaphore }))(
+  'timed calls get a free %s among calls that a signal aborts',
+  async (_, make) => {
+    await using env = memoryLatencyEnvironment()
+    const grant = await make(await env.near()).acquire()
+    const object = make((await env.distant(ONE_WAY_MS)).holdfast)
+    const abortAfter = async (ms: number) => {
+      const controller = new AbortController()
+      void env.sleep(ms).then(() => controller.abort())
+      await (await object.acquire({ signal: controller.signal }).catch(() => undefined))?.release()
+    }
+    const run = async () => {
+      const outcomes = []
+      for (let ms = 0; ms < 8_000; ms += 40) {
+        void abortAfter(200)
+        // These calls waste three attempts.
+        if (ms < 800) void outcomeOf(object, 210)
+        if (ms === 1_600) await grant.release()
+        if (ms >= 2_000 && ms < 7_000 && ms % 480 === 0) outcomes.push(outcomeOf(object, 600))
+        await env.sleep(40)
+      }
+      return Promise.all(outcomes)
+    }
+    expect(new Set(await env.run(run()))).toEqual(new Set(['granted']))
   },
 )
 
