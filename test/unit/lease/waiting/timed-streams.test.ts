@@ -271,3 +271,87 @@ test.each([
     expect(outcomes).toEqual(new Set(expected))
   },
 )
+
+describe('a call behind a first attempt that has no reply', () => {
+  async function silentLock() {
+    const clock = new ManualClock()
+    const holdfast = await connect(`memory:${crypto.randomUUID()}`, { clock })
+    silence(holdfast, clock)
+    return { clock, object: lock(holdfast) }
+  }
+
+  test.each([
+    [299, 'busy'],
+    [300, 'UnavailableError'],
+  ])('that starts %i ms later and waits 200 ms ends as %s', async (headStartMs, expected) => {
+    const { clock, object } = await silentLock()
+    void outcomeOf(object, 5_000)
+    await clock.advance(headStartMs)
+    const outcome = outcomeOf(object, 200)
+    await clock.advance(200)
+    expect(await outcome).toBe(expected)
+  })
+
+  test('does not count a stall of the process beyond its waitTime as silence', async () => {
+    const { clock, object } = await silentLock()
+    void outcomeOf(object, 5_000)
+    const outcome = outcomeOf(object, 200)
+    await clock.advance(100)
+    clock.block(600)
+    await clock.advance(1_000)
+    expect(await outcome).toBe('busy')
+  })
+
+  test.each([
+    [450, 'busy'],
+    [550, 'UnavailableError'],
+  ])(
+    'that a newer caller has passed counts only its own %i ms, and ends as %s',
+    async (waitTime, expected) => {
+      const { clock, object } = await silentLock()
+      // An abort records no failure, and the three callers after it waste their attempts.
+      const abort = new AbortController()
+      const options = { waitTime: 5_000, pollInterval: 200, signal: abort.signal }
+      void object.tryAcquire(options).catch(() => undefined)
+      for (const wasted of [160, 180, 200]) void outcomeOf(object, wasted)
+      const outcome = outcomeOf(object, waitTime)
+      await clock.advance(100)
+      void outcomeOf(object, 5_000)
+      abort.abort()
+      await clock.advance(waitTime - 100)
+      expect(await outcome).toBe(expected)
+    },
+  )
+})
+
+test.each([
+  { wastedCount: 4, first: 1_500 },
+  { wastedCount: 5, first: 2_500 },
+  { wastedCount: 6, first: 4_500 },
+])(
+  'after $wastedCount wasted attempts, the caller that waits $first ms goes first',
+  async ({ wastedCount, first }) => {
+    const clock = new ManualClock()
+    const url = `memory:${crypto.randomUUID()}`
+    const [holder, waiter] = [await connect(url, { clock }), await connect(url, { clock })]
+    const grant = await lock(holder).acquire()
+    for (const waitTime of [360, 380, 400]) void outcomeOf(lock(waiter), waitTime)
+    await clock.advance(1)
+    const spy = silence(waiter, clock)
+    await clock.advance(389)
+    // Callers arrive during the attempt before their own, or an earlier promotion would pick them.
+    for (let count = 3; count < wastedCount; count++) {
+      void outcomeOf(lock(waiter), 120)
+      await clock.advance(110)
+    }
+    const granted: number[] = []
+    for (const waitTime of [900, 1_500, 1_900, 2_500, 3_900, 4_500, 9_000])
+      void outcomeOf(lock(waiter), waitTime).then(
+        (outcome) => outcome === 'granted' && granted.push(waitTime),
+      )
+    spy.mockRestore()
+    await grant.release()
+    await clock.advance(100)
+    expect(granted[0]).toBe(first)
+  },
+)
