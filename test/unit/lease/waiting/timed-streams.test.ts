@@ -292,6 +292,18 @@ describe('a call behind a first attempt that has no reply', () => {
     expect(await outcome).toBe(expected)
   })
 
+  test.each([
+    [99, 'busy'],
+    [100, 'UnavailableError'],
+  ])('that starts after a stall of the process and waits %i ms ends as %s', async (waitTime, expected) => {
+    const { clock, object } = await silentLock()
+    void outcomeOf(object, 5_000)
+    clock.block(600)
+    const outcome = outcomeOf(object, waitTime)
+    await clock.advance(200)
+    expect(await outcome).toBe(expected)
+  })
+
   test('does not count a stall of the process beyond its waitTime as silence', async () => {
     const { clock, object } = await silentLock()
     void outcomeOf(object, 5_000)
