@@ -31,31 +31,25 @@ test(
     writeFileSync(number, '0')
     writeFileSync(journal, '')
     // The counter is replaced atomically and then logged, so a shell killed before the `mv` changes nothing.
-    const add = `n=$(cat ${number}); sleep 0.05; echo $((n + 1)) >${number}.$$; mv ${number}.$$ ${number}; echo "$((n + 1))" >>${journal}`
-    const runShell = async (i: number): Promise<void> => {
-      const shell = startHoldfast(
-        server.url,
-        'run',
-        '--lease',
-        '3',
-        'sum',
-        '--',
-        'sh',
-        '-c',
-        `echo in; ${add}`,
-      )
-      if (i % KILL_EVERY === 0) {
+    const write = `n=$(cat ${number}); sleep 0.05; echo $((n + 1)) >${number}.$$; mv ${number}.$$ ${number}`
+    const add = `echo in; ${write}; echo "$((n + 1))" >>${journal}`
+    const runShell = async (script: string, isKilled: boolean): Promise<void> => {
+      const shell = startHoldfast(server.url, 'run', '--lease', '3', 'sum', '--', 'sh', '-c', script)
+      if (isKilled) {
         await shell.waitForOutput('in', TIMEOUT_MS)
         shell.kill('SIGKILL')
       }
       await shell.ended
     }
     const lanes = Array.from({ length: CONCURRENCY }, async (_, lane) => {
-      for (let i = lane; i < SHELLS; i += CONCURRENCY) await runShell(i)
+      for (let i = lane; i < SHELLS; i += CONCURRENCY) await runShell(add, i % KILL_EVERY === 0)
     })
     await Promise.all(lanes)
+    // The last holder can be killed before it logs, so only a further shell makes the journal end at the counter.
+    await runShell(`${write}; echo in; sleep 300`, true)
+    await runShell(add, false)
     const steps = readFileSync(journal, 'utf8').trimEnd().split('\n').map(Number)
-    expect(steps.length).toBeGreaterThanOrEqual(Math.floor(SHELLS - SHELLS / KILL_EVERY) - 1)
+    expect(steps.length).toBeGreaterThanOrEqual(Math.floor(SHELLS - SHELLS / KILL_EVERY))
     // A shell killed between the `mv` and the log leaves a gap, but no number may appear twice.
     expect(steps).toEqual([...new Set(steps)].sort((a, b) => a - b))
     expect(Number(readFileSync(number, 'utf8'))).toBe(Math.max(...steps))
