@@ -15,8 +15,8 @@ interface Grant {
   release(): Promise<unknown>
 }
 interface Acquirable {
-  acquire(options?: { signal: AbortSignal }): Promise<Grant>
-  tryAcquire(options: { waitTime: number; pollInterval: number }): Promise<Grant | null>
+  acquire(): Promise<Grant>
+  tryAcquire(options: { waitTime: number; pollInterval: number; signal?: AbortSignal }): Promise<Grant | null>
 }
 type Make = (holdfast: Holdfast) => Acquirable
 
@@ -131,7 +131,8 @@ test.each(Object.entries({ mutex, write, semaphore }))(
     const abortAfter = async (ms: number) => {
       const controller = new AbortController()
       void env.sleep(ms).then(() => controller.abort())
-      await (await object.acquire({ signal: controller.signal }).catch(() => undefined))?.release()
+      const options = { waitTime: 30_000, pollInterval: 200, signal: controller.signal }
+      await (await object.tryAcquire(options).catch(() => undefined))?.release()
     }
     const run = async () => {
       const outcomes = []
