@@ -21,7 +21,7 @@ export interface FairAcquire {
    * owner is expected to get the lock. All attempts by one owner must send the same value.
    */
   readonly waitMs: number
-  /** Whether to join the queue if the lock is not available at once. */
+  /** Whether to join the queue if the lock is not available at once. If not, an owner that `wasQueued` leaves it. */
   readonly join: boolean
   /**
    * Whether an earlier attempt put this owner in the queue. If so, and the queue is now empty, the queue's

@@ -1,5 +1,5 @@
 /** How the waiters of a fair lock poll, keep their queue entries and clean up. */
-import { expect, test, vi } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { pause } from '../../../../src/util/clock.ts'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.ts'
 import { FREE } from '../../../../src/engine/model/state.ts'
@@ -221,13 +221,16 @@ test('tryAcquire() on a fair lock sends one command and does not join the queue'
   expect(engine.requests).toMatchObject([{ op: 'fair.acquire', join: false, waitMs: 300_000 }])
 })
 
-test('a fair lock waiter that times out leaves the queue with one background command', async () => {
+test('a fair lock waiter that is aborted leaves the queue with one background command', async () => {
   const fixture = runtimeFixture()
   const { clock, engine, store, runtime } = fixture
   await lockInOtherProcess(fixture).acquire()
-  const waiter = trackPromise(fairLock(fixture).tryAcquire({ waitTime: 20_000 }))
-  await clock.advance(20_001)
-  expect(waiter).toMatchObject({ settled: true, value: null })
+  const controller = new AbortController()
+  const waiter = trackPromise(fairLock(fixture).tryAcquire({ waitTime: 20_000, signal: controller.signal }))
+  await clock.advance(10_001)
+  controller.abort(new Error('gone'))
+  await clock.advance(1)
+  expect(waiter.error).toEqual(new Error('gone'))
   const abandons = engine.requests.filter(({ op }) => op === 'fair.abandon')
   // The wait time matches that of the attempts. No attempt is in flight, so no tombstone is needed.
   expect(abandons).toMatchObject([{ waitMs: 20_000, tombstoneMs: 0 }])
@@ -398,4 +401,69 @@ test('the first fair lock waiter keeps its position until its deadline when its 
   expect(wakeups.length).toBeGreaterThan(1)
   await clock.advance(300_000)
   expect(next.value).toBeDefined()
+})
+
+describe('near the end of its waitTime, a fair lock waiter', () => {
+  /** The waiter's attempts take 100 ms, so its last one starts after 1,800 ms. */
+  async function startWaiter(leaseTime = 60_000, slowAttempt = -1) {
+    const fixture = runtimeFixture()
+    const { clock, engine, store } = fixture
+    const lease = await otherProcessLock(fixture).acquire({ leaseTime })
+    let attempts = 0
+    engine.interceptor = (operation, run) =>
+      pause(clock, operation.op === 'fair.acquire' && attempts++ === slowAttempt ? 450 : 100, true).then(run)
+    const waiter = trackPromise(fairLock(fixture).tryAcquire({ waitTime: 2_000 }))
+    return { ...fixture, lease, waiter, queued: () => store.read('x').fair?.owners.length ?? 0 }
+  }
+
+  test.each([-1, 0, 1])(
+    'leaves the queue with its last attempt, although attempt %i was slow',
+    async (slow) => {
+      const { clock, engine, runtime, waiter, queued } = await startWaiter(undefined, slow)
+      await clock.advance(1_890)
+      expect(queued()).toBe(1)
+      await clock.advance(20)
+      expect([queued(), waiter.settled]).toEqual([0, false])
+      await clock.advance(90)
+      expect(waiter).toMatchObject({ settled: true, value: null })
+      expect(engine.requests.filter(({ op }) => op === 'fair.abandon')).toEqual([])
+      expect(runtime.stats()).toMatchObject({ waiting: 0, queues: 0, compensating: 0 })
+    },
+  )
+
+  test('wakes the next waiter in time for the expiry when it leaves', async () => {
+    const fixture = await startWaiter(2_500)
+    await fixture.clock.advance(500)
+    const next = trackPromise(otherProcessLock(fixture).acquire())
+    await fixture.clock.advance(2_010)
+    expect(next.value).toMatchObject({ held: true })
+  })
+
+  test.each(['is released', 'expires'])('still gets a lock that %s after it has left', async (event) => {
+    const fixture = runtimeFixture()
+    const { clock, store } = fixture
+    const lease = await otherProcessLock(fixture).acquire({ leaseTime: event === 'expires' ? 1_990 : 60_000 })
+    const waiter = trackPromise(fairLock(fixture).tryAcquire({ waitTime: 2_000 }))
+    await clock.advance(1_980)
+    expect(store.read('x')).not.toHaveProperty('fair')
+    if (event === 'is released') await lease.release()
+    await clock.advance(15)
+    expect(waiter.value).toMatchObject({ held: true })
+  })
+
+  test('removes its entry in the background if the last attempt fails', async () => {
+    const { clock, engine, queued } = await startWaiter()
+    await clock.advance(1_700)
+    engine.interceptor = (operation, run) => (operation.op === 'fair.acquire' ? new Promise(() => {}) : run())
+    await clock.advance(310)
+    expect(queued()).toBe(0)
+  })
+
+  test('stays for at least half of a short waitTime', async () => {
+    const fixture = runtimeFixture()
+    await otherProcessLock(fixture).acquire()
+    void fairLock(fixture).tryAcquire({ waitTime: 20 })
+    await fixture.clock.advance(7)
+    expect(fixture.store.read('x').fair?.owners).toHaveLength(1)
+  })
 })
