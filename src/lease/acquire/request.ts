@@ -8,7 +8,7 @@ import type { Busy, LockCall } from '../waiting/lock-call.ts'
 import type { LockRuntime } from '../waiting/lock-runtime.ts'
 import type { NestableLock } from './nesting.ts'
 import { READ_STRATEGY, strategyFor, waitToRead } from './read-write.ts'
-import { attemptOnce, waitInQueue } from './wait.ts'
+import { attemptOnce, waitInQueue, type AcquireStrategy } from './wait.ts'
 
 /** Links the call for one member of a multi-lock or quorum lock to the call for the whole group. */
 export interface SubCall {
@@ -20,6 +20,8 @@ export interface SubCall {
    * If this property is absent, the attempt is undone immediately.
    */
   readonly deferUndo?: (undo: () => void) => void
+  /** Replaces the member's own strategy while it waits behind other callers. */
+  readonly strategy?: AcquireStrategy<HeldLease> | undefined
 }
 
 /** The lock to acquire, the caller's options and the context of the call. */
@@ -70,7 +72,7 @@ export function tryOrWait(
   request: AcquireRequest,
 ): Promise<HeldLease | Busy> {
   if (request.customWait !== undefined) return request.customWait(runtime, call)
-  const strategy = strategyFor(call.target)
+  const strategy = request.subCall?.strategy ?? strategyFor(call.target)
   if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, strategy)
   return strategy === READ_STRATEGY ? waitToRead(runtime, call) : waitInQueue(runtime, call, strategy)
 }
