@@ -27,7 +27,8 @@ export const CHECKS = {
   unavailable: 'no server is called unavailable unless a fault hits the caller',
   count: 'without faults, the store has the hold count of the leases',
   skipped: 'without faults, and after a crash, a job runs when it is due',
-  order: 'without faults, a fair lock, and any lock within one process, serves calls in order of arrival',
+  order:
+    'without faults, a fair lock, and any lock within one process, serves calls in order of arrival, unless they are about to give up',
   idle: 'a free object refuses no call and leaves no waiter asleep, even after a kill, a close, a reset or a lost message',
   queue: 'a fleet is served in order of arrival, except for single attempts, last attempts and faults',
   'timed out': 'no call of a fleet times out on a lock that stays free',
@@ -58,6 +59,8 @@ export interface Call {
   /** The outermost call, if this one is nested. */
   readonly outer: Call | undefined
   readonly startedMs: number
+  /** Whether it has a signal that will abort. */
+  readonly hasSignal?: boolean
   /** When the call got its lease or gave up. */
   waitEndedMs?: number
   /** Whether its `waitTime` ran out. */
