@@ -41,6 +41,22 @@ test('a signal ends the wait', async () => {
   expect(await run.ended).toMatchObject({ code: 143, out: '' })
 })
 
+test('a run that is stopped while it waits in silence names the store and its error', async () => {
+  await using server = await startRedis()
+  await server.kill()
+  const url = server.url.replace('//', '//app:secret@')
+  const run = startHoldfast(url, ...HOURLY, ...ECHO)
+  // This one gives up after 10 s, by when the first has failed several times.
+  await holdfast(url, ...HOURLY, '--unavailable-after', '10', ...ECHO)
+  run.kill('SIGTERM')
+  const { code, err } = await run.ended
+  expect(code).toBe(143)
+  expect(err).toMatch(
+    /^holdfast: 'report' was stopped while waiting for redis:.* The last error was: .*ECONNREFUSED.*\n$/,
+  )
+  expect(err).not.toContain('secret')
+})
+
 test('a refused login ends the wait', async () => {
   await using server = await startRedis()
   const url = server.url.replace('//', '//nobody:wrong@')
