@@ -20,6 +20,7 @@ const ADDED_IN: Readonly<Record<string, readonly string[]>> = {
   e1316e93: ['run record', 'release request', 'pause'],
   fdbc0f2f: ['announced run', 'sweep schedule'],
   '9176064e': ['permits option'],
+  e10ffecb: ['marked total'],
 }
 
 interface Version {
@@ -244,8 +245,6 @@ function declareTests(
 
   stored('permits option', "one version's option replaces the other's, unless that has a cap", async () => {
     const [name, capped] = [newName(), newName()]
-    const use = (holdfast: Holdfast, each: string, permits: number): Promise<number> =>
-      holdfast.permitSemaphore(each, { permits }).using(() => holdfast.permitSemaphore(each).total())
     const reader = await afterClosing(async (writer) => {
       await use(writer, name, 3)
       for (const permits of [3, 2]) await use(writer, capped, permits)
@@ -253,6 +252,29 @@ function declareTests(
     const totals = [await use(reader, name, 5), await use(reader, capped, 5), await use(reader, capped, 1)]
     expect(totals).toEqual([5, 2, 1])
   })
+
+  for (const method of ['set', 'add'] as const)
+    stored('marked total', `one version's ${method}() stands until the other's resetTotal()`, async () => {
+      const name = newName()
+      const reader = await afterClosing((writer) => writer.permitSemaphore(name)[method](5))
+      // Without the mark, the total would follow the option once that has equalled it.
+      expect([await use(reader, name, 5), await use(reader, name, 3)]).toEqual([5, 5])
+      await reader.permitSemaphore(name).resetTotal()
+      expect(await use(await store.holdfast(first), name, 3)).toBe(3)
+    })
+
+  if (missing.includes('marked total'))
+    stored(
+      'permit semaphore',
+      'without a mark, a total from set() stands until an option equals it',
+      async () => {
+        const name = newName()
+        const reader = await afterClosing((writer) => writer.permitSemaphore(name).set(7))
+        const totals = []
+        for (const permits of [4, 9, 7, 9]) totals.push(await use(reader, name, permits))
+        expect(totals).toEqual([7, 7, 7, 9])
+      },
+    )
 
   stored('count-down latch', 'one version reads the count that the other stored before closing', async () => {
     const name = newName()
@@ -375,6 +397,10 @@ function declareTests(
 }
 
 const fail = (): Promise<never> => Promise.reject(new Error('failed'))
+
+/** Takes a permit with this option, and resolves to the total. */
+const use = (holdfast: Holdfast, name: string, permits: number): Promise<number> =>
+  holdfast.permitSemaphore(name, { permits }).using(() => holdfast.permitSemaphore(name).total())
 
 function newReservation(holdfast: Holdfast, name: string, family: ReservationSet['family']): ReservationSet {
   const terms = { id: 'waiter:1', waitedMs: VERY_LONG_MS, permits: 3, ttlMs: VERY_LONG_MS }
