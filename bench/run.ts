@@ -22,11 +22,11 @@ ${CASES.map(({ name, title }) => `  ${name.padEnd(17)}${title}`).join('\n')}
 
 These options cannot be combined with --publish:
 
-  --rounds N       number of rounds; each contender runs once per round (${ROUNDS}; fleet runs fewer, traffic a fifth,
-                   and service six times as many)
+  --rounds N       number of rounds; each contender runs once per round (${ROUNDS}; fleet runs fewer, traffic and
+                   overload a fifth, and service six times as many)
   --slice MS       how long a contender runs in each round (${SLICE_MS})
   --only TEXT      run only contenders whose label contains TEXT; can be repeated
-  --with-release   in crowd, fleet and traffic, also measure the latest release
+  --with-release   in crowd, fleet, traffic and overload, also measure the latest release
   --set NAME=VALUE replace a setting of bench/support/traffic.ts or service.ts, such as rate=56; can be repeated
 
 The exit code is 1 if a table could not be measured, or a contender did not run as its label says.`

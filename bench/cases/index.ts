@@ -8,6 +8,7 @@ import { growth } from './growth.ts'
 import { handOver } from './hand-over.ts'
 import { held } from './held.ts'
 import { latency } from './latency.ts'
+import { overload } from './overload.ts'
 import { permits } from './permits.ts'
 import { service } from './service.ts'
 import { sql } from './sql.ts'
@@ -27,6 +28,7 @@ export const CASES: readonly Case[] = [
   contention,
   fleet,
   traffic,
+  overload,
   handOver,
   distant,
   held,

@@ -1,19 +1,21 @@
 // Holdfast with default options, for calls that have a time limit and may need two names.
 
 /**
- * Each setting acquires what one call needs, and resolves with its leases.
- * @type {Record<string, (holdfast: import('holdfast').Holdfast, call: { names: string[], waitTime: number, permits: number, isWrite?: boolean }) => Promise<object[]>>}
+ * Each setting acquires what one call needs, and resolves with its leases. Only `lock` and `permitSemaphore` take a signal.
+ * @type {Record<string, (holdfast: import('holdfast').Holdfast, call: { names: string[], waitTime: number, permits: number, isWrite?: boolean, signal?: AbortSignal }) => Promise<object[]>>}
  */
 export const settings = {
-  lock: async (holdfast, { names, waitTime }) => [await holdfast.lock(names[0]).acquire({ waitTime })],
+  lock: async (holdfast, { names, waitTime, signal }) => [
+    await holdfast.lock(names[0]).acquire({ waitTime, signal }),
+  ],
   fairLock: async (holdfast, { names, waitTime }) => [
     await holdfast.fairLock(names[0]).acquire({ waitTime }),
   ],
   readLock: async (holdfast, { names, waitTime, isWrite }) => [
     await holdfast.readWriteLock(names[0])[isWrite ? 'write' : 'read'].acquire({ waitTime }),
   ],
-  permitSemaphore: async (holdfast, { names, waitTime, permits }) => [
-    await holdfast.permitSemaphore(names[0], { permits }).acquire({ waitTime }),
+  permitSemaphore: async (holdfast, { names, waitTime, permits, signal }) => [
+    await holdfast.permitSemaphore(names[0], { permits }).acquire({ waitTime, signal }),
   ],
   multiLock: async (holdfast, { names, waitTime }) => [
     await holdfast.multiLock(names.map((name) => holdfast.lock(name))).acquire({ waitTime }),
@@ -44,12 +46,13 @@ export async function createLocks({ url, label, setting }) {
   const { connect } = await import(label.build ?? '../holdfast.mjs')
   const holdfast = await connect(url)
   return {
-    async acquire(name, waitTime = Infinity, { secondName = `${name}:second`, isWrite } = {}) {
+    async acquire(name, waitTime = Infinity, { secondName = `${name}:second`, isWrite, signal } = {}) {
       const leases = await setting(holdfast, {
         names: [name, secondName],
         waitTime,
         permits: label.holders,
         isWrite,
+        signal,
       })
       return () => Promise.all(leases.map(release))
     },

@@ -12,10 +12,10 @@ export function createLocks({ redis, label: { retryMs, holders }, ttlMs }) {
   }
   return {
     key: (name) => `${holders ? 'semaphore' : 'mutex'}:${name}`,
-    async acquire(name, waitMs) {
+    async acquire(name, waitMs, { signal } = {}) {
       const options = waitMs === undefined ? defaults : { ...defaults, acquireTimeout: waitMs }
       const lock = holders ? new Semaphore(redis, name, holders, options) : new Mutex(redis, name, options)
-      await lock.acquire()
+      await lock.acquire(signal)
       return () => lock.release()
     },
   }

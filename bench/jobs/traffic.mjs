@@ -49,7 +49,10 @@ async function makeCall(call, now) {
   if (call.at > 0) await Promise.resolve()
   try {
     const [name, secondName] = call.names.map(nameOf)
-    const release = await contender.acquire(name, call.waitMs, { secondName, isWrite: call.isWrite })
+    const [waitMs, signal] = call.hasSignal
+      ? [undefined, globalThis.AbortSignal.timeout(call.waitMs)]
+      : [call.waitMs]
+    const release = await contender.acquire(name, waitMs, { secondName, isWrite: call.isWrite, signal })
     call.grantedAt = now()
     if (call.holdMs > 0) await sleep(call.holdMs)
     call.releasedAt = now()

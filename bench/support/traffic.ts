@@ -49,6 +49,8 @@ export interface Call {
   readonly holdMs: number
   readonly waitMs: number
   readonly isWrite?: boolean
+  /** Whether `waitMs` is the timeout of a signal. */
+  readonly hasSignal?: boolean
 }
 
 export interface Outcome extends Call {
