@@ -4,6 +4,7 @@ import { CommanderError, InvalidArgumentError } from 'commander'
 import { checkSeparator } from './definitions/command-arguments.ts'
 import { EXIT_CODES, Exit } from './exit.ts'
 import { log } from './output/print.ts'
+import { withoutPasswords } from './output/text.ts'
 import { createProgram } from './program.ts'
 
 /** How long to wait after the work is done for connections to close and for child processes to exit. */
@@ -12,11 +13,13 @@ const EXIT_TIMEOUT_MS = 500
 /** Reports an error and returns its exit code. */
 function reportError(error: unknown): number {
   if (error instanceof Exit) {
-    if (error.message !== '') log(error.message)
+    // Other messages show a lock's name whole, even if it resembles a login, as `lock:ann@example.com` does.
+    if (error.message !== '')
+      log(error.code === EXIT_CODES.usage ? withoutPasswords(error.message) : error.message)
     return error.code
   }
   if (error instanceof InvalidArgumentError) {
-    log(error.message)
+    log(withoutPasswords(error.message))
     return EXIT_CODES.usage
   }
   // Commander has already printed its message.

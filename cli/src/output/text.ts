@@ -13,9 +13,34 @@ export function quoted(text: string): string {
   return `'${escapeUnprintable(abbreviate(text))}'`
 }
 
-/** Cuts a command-line argument where a password may begin: in a URL, in `NAME=value` or in `user:password@host`. */
+/** Matches from where a password may begin: in a URL, in `NAME=value` or in `user:password@host`. */
+function passwordPatternOf(argument: string): RegExp {
+  return argument.includes('@') ? /(=|:\/*).*/s : /(=|:\/\/).*/s
+}
+
+/** Cuts a command-line argument where a password may begin. */
 export function withoutPassword(argument: string): string {
-  return argument.replace(argument.includes('@') ? /(=|:\/*).*/s : /(=|:\/\/).*/s, '$1…')
+  return argument.replace(passwordPatternOf(argument), '$1…')
+}
+
+/** The end of an argument that has no room for a password. Advice may repeat it. */
+const HARMLESS_END = /^(=|:\/\/[\w.-]*(:\d+)?(\/\w*)?)$/
+
+/**
+ * Cuts this process's arguments and `HOLDFAST_` variables in a message, like `withoutPassword`. It searches for their
+ * text, so the wording of the message does not matter.
+ */
+export function withoutPasswords(message: string): string {
+  const variables = Object.entries(process.env).filter(([name]) => name.startsWith('HOLDFAST_'))
+  return [...process.argv.slice(2), ...variables.map(([, value = '']) => value)]
+    .flatMap((text) => [text, text.replace(/^--[^=]*=/, '')])
+    .flatMap((text) =>
+      [text, escapeUnprintable(abbreviate(text))].map((shown) => passwordPatternOf(text).exec(shown)),
+    )
+    .filter((match) => match !== null)
+    .filter(([end]) => !HARMLESS_END.test(end))
+    .sort(([a], [b]) => b.length - a.length)
+    .reduce((text, [end, separator = '']) => text.replaceAll(end, `${separator}…`), message)
 }
 
 /** Like `escapeUnprintable`, but keeps line breaks. */
