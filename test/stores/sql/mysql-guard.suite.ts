@@ -56,6 +56,19 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
     floor,
   })
 
+  test.for(['STRICT_ALL_TABLES', ''])(
+    'SqlGuard names the limit of a long name, with sql_mode %j',
+    async (mode) => {
+      const longest = `${'é'.repeat(383)}x`
+      await a.query('SET sql_mode = ?', [mode])
+      for (const method of ['seal', 'check'] as const)
+        await expect(guard[method](queryOn(a), `${longest}x`, 9)).rejects.toThrow(
+          /at most 767 bytes, but .* has 768/,
+        )
+      await guard.seal(queryOn(a), longest, 1)
+    },
+  )
+
   async function sealAndRead(connection: Connection, token: number): Promise<number> {
     await guard.seal(queryOn(connection), resource, token)
     return balance(connection)

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { createHoldfast, SqlGuard, type SqlQuery } from '../../../../src/index.ts'
@@ -289,4 +290,13 @@ test("clock tokens do not prevent a lost update if a failover of the guard's dat
   await checkAndWrite(promoted, newToken, newRead + 10)
   expect(await balance(promoted)).toBe(110)
   await promoted.end()
+})
+
+test('SqlGuard names the limit of a name that does not fit into the index', async () => {
+  const incompressible = hash('shake256', '', { outputEncoding: 'base64', outputLength: 3_000 })
+  await guard.seal(queryOn(a), incompressible.slice(0, 2_692), 1)
+  await guard.seal(queryOn(a), 'x'.repeat(4_000), 1)
+  await expect(guard.seal(queryOn(a), incompressible.slice(0, 2_693), 1)).rejects.toThrow(
+    /at most 2692 bytes, but .* has 2693/,
+  )
 })
