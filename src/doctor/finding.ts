@@ -30,6 +30,7 @@ export const FINDING_CODES = [
   'fsync-late',
   'fsync-never',
   'keyspace-events',
+  'login-cached',
   'member-count',
   'member-in-cluster',
   'member-same-data',

@@ -1,8 +1,22 @@
 /**
- * Checks the clock offset between the database and this process, and that notifications reach this process.
+ * Checks the login, the clock offset between the database and this process, and that notifications reach this process.
  */
 import type { DatabaseFacts } from '../../engine/facts.ts'
+import { MYSQL_LOGIN_ADVICE } from '../../stores/address/syntax.ts'
 import { findingFactory, formatMs, type FindingFactory, type Finding, type FindingText } from '../finding.ts'
+
+/** Checks that the client can still log in once MySQL has emptied its cache of logins. */
+export function checkLogin({ needsCachedLogin }: DatabaseFacts, finding: FindingFactory): readonly Finding[] {
+  if (needsCachedLogin === undefined || 'why' in needsCachedLogin || !needsCachedLogin.value) return []
+  return [
+    finding('warning', 'login-cached', {
+      what: "The login works only while the server remembers it: the user has caching_sha2_password, and the client has neither TLS nor the server's public key.",
+      consequence:
+        'after a restart, a failover or FLUSH PRIVILEGES, Holdfast cannot log in, and held locks are lost when their leases expire.',
+      remedy: `${MYSQL_LOGIN_ADVICE}.`,
+    }),
+  ]
+}
 
 /** Checks the clock offset between database and client, allowing for measurement error. */
 export function checkDatabaseClock(

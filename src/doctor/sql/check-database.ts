@@ -1,6 +1,6 @@
 import type { ProbeResult, DatabaseFacts, SqliteFacts, UnavailableServer } from '../../engine/facts.ts'
 import { findingFactory, serverLabel, type FindingFactory, type Finding } from '../finding.ts'
-import { checkDatabaseClock, checkNotifications } from './check-client.ts'
+import { checkDatabaseClock, checkLogin, checkNotifications } from './check-client.ts'
 import { checkMysql } from './check-mysql.ts'
 import { checkPostgres } from './check-postgres.ts'
 import { checkSqlite } from './check-sqlite.ts'
@@ -29,6 +29,7 @@ export function checkDatabase(
   return [
     ...checkTable(facts, readOnly, finding),
     ...serverFindings,
+    ...checkLogin(facts, finding),
     ...checkOldestTransaction(facts, finding),
     ...checkDatabaseClock(facts, clockToleranceMs, finding),
     // A read-only server cannot deliver notifications either, so skip that check.
@@ -65,6 +66,7 @@ function checkFailedProbes(facts: DatabaseFacts, finding: FindingFactory): reado
     ['its publications', 'value' in table ? table.value.publications : undefined],
     ['the oldest open transaction', oldestTransactionMs],
     ['its clock', clock],
+    ['how the user logs in', facts.needsCachedLogin],
   ]
   const failedProbes = probes.flatMap(([topic, result]) =>
     result !== undefined && 'why' in result ? [{ topic, why: result.why }] : [],

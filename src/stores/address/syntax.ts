@@ -248,3 +248,9 @@ export function percentDecode(part: string): string {
     )
   }
 }
+
+/** How to log in to MySQL without its cache. `?ssl=true` would fail, because a stock server has its own CA. */
+export const MYSQL_LOGIN_ADVICE: string =
+  "add ?sslrootcert=PATH to the address, with a copy of the server's CA file (by default ca.pem in its data directory). " +
+  'On a trusted network, ?sslmode=no-verify or ?allowPublicKeyRetrieval=true also works. ' +
+  'In a pool, set ssl.ca or allowPublicKeyRetrieval'

@@ -67,6 +67,12 @@ export function doctorOn({ start, product, replicateFrom, semiSync }: DoctorSuit
     expect((await admin.query("SHOW TABLES LIKE 'never_made'"))[0]).toEqual([])
   })
 
+  test('the doctor warns of a login without TLS only on MySQL, whose users need its cache', async () => {
+    const report = await diagnose({}, server.url.replace(/^mariadb/, 'mysql'))
+    const warnings = product.test('MySQL 9.0') ? ['login-cached (warning)'] : []
+    expect(findingCodes(report)).toEqual([...HEALTHY_FINDINGS, ...warnings].sort())
+  })
+
   test("the doctor reports an existing table's size, and an error if the table uses MyISAM", async () => {
     const report = await diagnose({ takeLockFirst: true, table: 'kept' })
     expect(findingCodes(report)).toEqual(HEALTHY_FINDINGS)

@@ -11,7 +11,7 @@ import { quoteIdentifier } from '../table-locator.ts'
 import { probeAccess } from './table-access.ts'
 import { toProbeResult, createQueryRunner, errorMessageOf, type RunQuery } from './query.ts'
 import { readClock, probeNotifications } from './probes.ts'
-import { MYSQL_FACT_QUERIES } from './mysql-facts.ts'
+import { MYSQL_FACT_QUERIES, usesLoginCache } from './mysql-facts.ts'
 import { POSTGRES_FACT_QUERIES } from './postgres-facts.ts'
 
 /** The parts of the engine that {@link collectFacts} uses. */
@@ -58,6 +58,9 @@ export async function collectFacts(deps: FactsDependencies, timeoutMs: number): 
       oldestTransactionMs,
       notificationReceived,
       separateSubscriber: hasSeparateSubscriber,
+      ...((await driver.cannotSendPassword?.()) === true && {
+        needsCachedLogin: await toProbeResult(usesLoginCache(query)),
+      }),
     }
     return { database: { address, dialect, ...serverInfo, clock: clockReading, settings, ...facts } }
   } catch (error) {

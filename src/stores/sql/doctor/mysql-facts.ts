@@ -106,6 +106,12 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
   },
 }
 
+/** Whether the server asks for this account's password unless it has cached the login. Needs no privilege. */
+export async function usesLoginCache(query: RunQuery): Promise<boolean> {
+  const [definition = ''] = firstRow(await query('SHOW CREATE USER CURRENT_USER()'))
+  return /IDENTIFIED (WITH|VIA) \W?caching_sha2_password/.test(definition)
+}
+
 const SYNTAX_ERROR = '1064'
 
 /** Runs the `newSyntaxSql` statement, and falls back to the `oldSyntaxSql` one after a syntax error. */

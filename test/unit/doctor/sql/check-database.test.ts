@@ -151,6 +151,13 @@ const PROBLEMS: readonly (readonly [FindingCode, FindingSeverity, FactOverrides,
     /as soon as no replica is connected/,
   ],
   ['commit-not-durable', 'warning', { ...mysql, settings: { sync_binlog: '0' } }, /sync_binlog is 0/],
+  [
+    'login-cached',
+    'warning',
+    { ...mysql, needsCachedLogin: { value: true } },
+    /while the server remembers it/,
+  ],
+  ['not-told', 'note', { ...mysql, needsCachedLogin: { why: 'denied' } }, /how the user logs in \(denied\)/],
   ['multi-primary', 'note', { ...mysql, settings: galera }, /Galera cluster of 3/],
   ['multi-primary', 'note', { ...mysql, settings: group }, /Group Replication/],
   [

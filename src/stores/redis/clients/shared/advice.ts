@@ -16,7 +16,6 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   ],
   [/connected, but silent/, 'check whether the server hangs, or expects TLS (rediss://)'],
   [/wrong version number/, 'the server does not use TLS on this port'],
-  [/RSA public key/, 'add ?ssl=true to the address, or ?allowPublicKeyRetrieval=true on a trusted network'],
   [/alert.*certificate/, 'the server requires a client certificate that it trusts'],
   [/does not match certificate/, 'connect with a host name that the certificate lists'],
   [/certificate has expired/, "renew the server's certificate"],
