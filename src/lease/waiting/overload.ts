@@ -29,6 +29,7 @@ export class Overload<C extends Call> {
   readonly #clock: Clock
   readonly #callers: Callers<C>
   #wastedCount = 0
+  #isPaused = false
   #endsAtMs = -Infinity
   /** A caller with less time left than this is late. */
   #enoughMs = 0
@@ -52,8 +53,19 @@ export class Overload<C extends Call> {
   /** Records a grant whose attempt began at `startedAtMs`. */
   recordGrant(startedAtMs: number): void {
     this.#wastedCount = 0
+    this.#isPaused = false
     if (this.#enoughMs > MAX_ENOUGH_ATTEMPTS * Math.max(1, this.#clock.now() - startedAtMs))
       this.#enoughMs = 0
+  }
+
+  /**
+   * Records the grant of one member to a multi-lock that takes its members one by one. If every queue passed over its
+   * late callers, their heads would keep taking one member each. So arrival order returns until it has wasted attempts again.
+   */
+  recordPartialGrant(call: C, startedAtMs: number): void {
+    this.#wastedCount = 0
+    this.#isPaused = true
+    if (this.isActive) call.wholeCall.onceEnded(() => this.recordFailure(call, startedAtMs))
   }
 
   /** Records an attempt that got no reply. It was wasted if its caller has given up. */
@@ -76,16 +88,14 @@ export class Overload<C extends Call> {
     this.#lastPassed = undefined
   }
 
-  /** Call this before the caller is removed. If it is the head, the first caller that is not late takes its place. */
+  /** Call this before the caller is removed. If it is the head, the oldest caller that is not late takes its place. */
   recordDeparture(call: C): void {
     if (call === this.#lastPassed) this.#lastPassed = undefined
     const { fired, overdue, waitedMs, options } = call.wholeCall
     if (this.isLate(call) && (fired || overdue)) this.#endsAtMs = this.#clock.now() + waitedMs
     if (options.signal !== undefined) this.#passedBySignal?.get(options.signal)?.delete(call)
-    const next = call === this.#callers.first ? this.nextHead : undefined
-    if (next === undefined || next === this.#callers.second) return
-    this.#callers.delete(next)
-    this.#callers.add(next, () => true)
+    if (call === this.#callers.first && (!this.#isPaused || this.#wastedCount >= MAX_WASTED_ATTEMPTS))
+      this.#promoteNextHead()
   }
 
   /** Whether the queue is overloaded, and the caller is about to give up. */
@@ -103,14 +113,15 @@ export class Overload<C extends Call> {
     return true
   }
 
-  /** The caller that becomes the next head: the oldest that is not late, or else the oldest. */
-  get nextHead(): C | undefined {
+  #promoteNextHead(): void {
     const callers = this.#callers
-    const { second } = callers
-    if (second === undefined || !this.isLate(second)) return second
-    let next: C | undefined = this.#lastPassed ?? second
-    for (; next !== undefined && this.isLate(next); next = callers.after(next)) this.#lastPassed = next
-    return next ?? second
+    let next = callers.second
+    if (next === undefined || !this.isLate(next)) return
+    for (next = this.#lastPassed ?? next; next !== undefined && this.isLate(next); next = callers.after(next))
+      this.#lastPassed = next
+    if (next === undefined) return
+    callers.delete(next)
+    callers.add(next, () => true)
   }
 }
 
