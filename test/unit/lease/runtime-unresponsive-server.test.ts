@@ -1,5 +1,5 @@
 /** The error messages for a server that accepts commands but never replies. */
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { UnavailableError } from '../../../src/errors.ts'
 import { MultiLockImpl } from '../../../src/locks/multi-lock.ts'
 import { PlainLeaseLock } from '../../../src/locks/single-lock.ts'
@@ -53,6 +53,20 @@ it('the timeout error does not mention a silent server if it replied recently, e
     fixture.engine.interceptor = (_operation, run) => run()
     await fixture.lock('other').isLocked()
   }
+})
+
+it('short waits that end without a reply reopen the connection only after a second of silence', async () => {
+  const fixture = runtimeFixture()
+  const reopen = vi.fn()
+  Object.assign(fixture.engine, { connected: true, reopen })
+  stopReplying(fixture)
+  const counts = []
+  for (let i = 0; i < 5; i++) {
+    trackPromise(fixture.lock().acquire({ waitTime: 200 }))
+    await fixture.clock.advance(200)
+    counts.push(reopen.mock.calls.length)
+  }
+  expect(counts).toEqual([0, 0, 0, 0, 1])
 })
 
 it('the timeout error does not say "connected" if the client is disconnected', async () => {
