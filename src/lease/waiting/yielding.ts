@@ -9,7 +9,7 @@ const MIN_OPEN_TURN_MS = 50
 export interface YieldingConfig {
   readonly clock: Clock
   readonly overload: { readonly isActive: boolean }
-  /** Counts the other processes that wait for a release. Resolves to undefined if the store cannot. */
+  /** Counts the others that wait for a release. Resolves to undefined if the store cannot. */
   readonly countRivals: () => Promise<number | undefined>
 }
 
