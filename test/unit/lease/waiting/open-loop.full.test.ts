@@ -2,6 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { Holdfast } from '../../../../src/index.ts'
+import { TrackedPromise } from '../../../contract/concurrency.ts'
 import {
   engineOf,
   memoryLatencyEnvironment,
@@ -164,9 +165,18 @@ describe.each(Object.entries({ lock, onePermit }))('beside a flood of calls for 
   ])('all calls with %s are served', async (title, limit) => {
     await using env = createWorld()
     const object = make(await openProcess(env))
+    // A call without a limit that starved would still be served once the flood has ended.
+    let starvedCount = 0
+    const acquire = async (options: Options) => {
+      const wait = new TrackedPromise(env.sleep(2 * LIMIT_MS))
+      const grant = await object.acquire(options)
+      if (wait.state !== 'pending') starvedCount += 1
+      return grant
+    }
     const [{ count, granted }] = await env.run(
-      Promise.all([stream(env, () => object, 250, limit), stream(env, () => object, 5, signal())]),
+      Promise.all([stream(env, () => ({ acquire }), 250, limit), stream(env, () => object, 5, signal())]),
     )
+    expect(starvedCount).toBe(0)
     expect(title.includes('timeout') ? ascending(granted) : granted).toEqual(
       Array.from({ length: count }, (_, i) => i),
     )
