@@ -459,6 +459,17 @@ describe('near the end of its waitTime, a fair lock waiter', () => {
     expect(queued()).toBe(0)
   })
 
+  test('reports a lock that is free as reserved for the waiter ahead', async () => {
+    const fixture = runtimeFixture()
+    const lease = await otherProcessLock(fixture).acquire()
+    void lockThatLosesMessages(fixture).acquire()
+    await fixture.clock.advance(200)
+    await lease.release()
+    const waiter = trackPromise(fairLock(fixture).acquire({ waitTime: 200 }))
+    await fixture.clock.advance(200)
+    expect(String(waiter.error)).toContain('is still reserved for an earlier caller')
+  })
+
   test('stays for at least half of a short waitTime', async () => {
     const fixture = runtimeFixture()
     await otherProcessLock(fixture).acquire()

@@ -1,6 +1,9 @@
 /** A multi-lock that is first in an overloaded queue asks for all its members with one command. */
 import { afterEach, expect, it, vi } from 'vitest'
+import type { LockCall } from '../../../../../src/lease/waiting/lock-call.ts'
 import { LockQueue } from '../../../../../src/lease/waiting/lock-queue.ts'
+import { Overload } from '../../../../../src/lease/waiting/overload.ts'
+import { Yielding } from '../../../../../src/lease/waiting/yielding.ts'
 import { MultiLockImpl } from '../../../../../src/locks/multi-lock.ts'
 import {
   lockInOtherProcess,
@@ -18,14 +21,17 @@ const losesReply: Interceptor = (_operation, _run, delivery) => {
 
 afterEach(() => vi.restoreAllMocks())
 
-/** Makes a multi-lock of `x` and `y` the only waiter for `x`, which another process holds. */
-async function setUp() {
+/** Makes a multi-lock of `x` and `others` the only waiter for `x`, which another process holds. */
+async function setUp(others = ['y']) {
   const fixture = runtimeFixture()
   const { clock, engine, runtime } = fixture
   const other = await lockInOtherProcess(fixture).acquire()
   const ahead = fixture.lock('x').tryAcquire({ waitTime: 10 })
   await clock.advance(1)
-  const multi = new MultiLockImpl(runtime, [fixture.lock('x'), fixture.lock('y')])
+  const multi = new MultiLockImpl(
+    runtime,
+    ['x', ...others].map((name) => fixture.lock(name)),
+  )
   const call = trackPromise(multi.acquire())
   await clock.advance(10)
   await ahead
@@ -80,4 +86,33 @@ it('sends no batch after a single attempt without a reply, whose undo would free
   await clock.advance(100)
   expect(acquires()).not.toContain('multi.acquire')
   expect(await lock('x').isHeldBy(String(call.value?.owner))).toBe(true)
+})
+
+it('claims no wait while its queue yields, but only in the batch for that queue', async () => {
+  const { clock, engine, other, lock } = await setUp(['y', 'z'])
+  await lock('z').acquire()
+  vi.spyOn(Yielding.prototype, 'claimsNoWait', 'get').mockReturnValue(true)
+  await other.release()
+  await clock.advance(1)
+  expect(requestsOf(engine, 'multi.acquire')).toMatchObject([
+    { names: ['x', 'y', 'z'], waitedMs: 0 },
+    { names: ['y', 'z'], waitedMs: 10 },
+  ])
+})
+
+it('does not give its place back to an older caller that is late', async () => {
+  const fixture = runtimeFixture()
+  const { clock, lock, runtime } = fixture
+  const other = await lockInOtherProcess(fixture).acquire()
+  vi.spyOn(Overload.prototype, 'isLate').mockImplementation(
+    ({ options }: LockCall) => options.waitTimeMs === 1_000,
+  )
+  void lock('x').tryAcquire({ waitTime: 10 })
+  const late = trackPromise(lock('x').tryAcquire({ waitTime: 1_000 }))
+  await clock.advance(1)
+  const multi = trackPromise(new MultiLockImpl(runtime, [lock('x'), lock('y')]).acquire())
+  await clock.advance(100)
+  await other.release()
+  await clock.advance(1)
+  expect([late.settled, multi.value?.held]).toEqual([false, true])
 })
