@@ -22,6 +22,7 @@ export class Yielding {
   #refusedSinceMs: number | undefined
   #countedAtMs = -Infinity
   #openTurnMs = 0
+  #tookLastRelease = false
 
   constructor(config: YieldingConfig) {
     this.#config = config
@@ -46,6 +47,12 @@ export class Yielding {
     this.#countedAtMs = clock.now()
     const turnMs = Math.max(OPEN_TURN_ATTEMPTS * (clock.now() - startedAtMs), MIN_OPEN_TURN_MS)
     void countRivals().then((rivals = 0) => (this.#openTurnMs = rivals > 0 ? turnMs : 0))
+  }
+
+  /** Returns true if an attempt may follow the process's own release at once. Every second release is left to the race. */
+  takesReleaseBack(): boolean {
+    this.#tookLastRelease = !this.#tookLastRelease && this.#config.overload.isActive && this.#openTurnMs === 0
+    return this.#tookLastRelease
   }
 
   /**

@@ -470,6 +470,15 @@ describe('near the end of its waitTime, a fair lock waiter', () => {
     expect(String(waiter.error)).toContain('is still reserved for an earlier caller')
   })
 
+  test('stays until the end in the queue of a store that orders all waiters', async () => {
+    const fixture = runtimeFixture()
+    Object.assign(fixture.engine, { traits: { ...fixture.engine.traits, ordered: true } })
+    await otherProcessLock(fixture).acquire()
+    void fairLock(fixture).tryAcquire({ waitTime: 2_000 })
+    await fixture.clock.advance(1_999)
+    expect(fixture.store.read('x').fair?.owners).toHaveLength(1)
+  })
+
   test('stays for at least half of a short waitTime', async () => {
     const fixture = runtimeFixture()
     await otherProcessLock(fixture).acquire()

@@ -143,15 +143,56 @@ test('a fair lock with waitTime serves near its capacity at ten times that load,
   expect(granted).toEqual(ascending(granted))
 })
 
-test('transfers between three accounts are served one after another at ten times that load', async () => {
+test.each([
+  ['lock', 0.75],
+  // Fenced locks cannot share a command.
+  ['fencedLock', 0.45],
+] as const)(
+  'transfers between three accounts with a %s each keep their pace at ten times that load',
+  async (kind, share) => {
+    await using env = createWorld()
+    const holdfast = await openProcess(env)
+    const transfer = () => {
+      const first = Math.floor(Math.random() * 3)
+      return holdfast.multiLock([first, (first + 1) % 3].map((account) => holdfast[kind](`${account}`)))
+    }
+    const { granted } = await env.run(stream(env, transfer, TURN_MS / 10, waitTime()))
+    expect(granted.length).toBeGreaterThan((share * (UNTIL_MS - FROM_MS)) / TURN_MS)
+  },
+)
+
+test.each(['the same', 'another'])(
+  "a caller in %s process gets a flooded multi-lock's second member",
+  async (where) => {
+    await using env = createWorld()
+    const busy = await openProcess(env)
+    const quiet = where === 'another' ? await openProcess(env) : busy
+    const [{ count, granted }] = await env.run(
+      Promise.all([
+        stream(env, () => quiet.lock('b'), 250, waitTime(800)),
+        stream(env, () => multiLock(busy), 5, waitTime()),
+        // The flood outlasts the caller's wait.
+        env.sleep(UNTIL_MS).then(() => stream(env, () => multiLock(busy), 10, waitTime())),
+      ]),
+    )
+    expect(granted).toHaveLength(count)
+  },
+)
+
+test('a semaphore serves the calls with a shorter signal among a flood with a waitTime', async () => {
   await using env = createWorld()
-  const holdfast = await openProcess(env)
-  const transfer = () => {
-    const first = Math.floor(Math.random() * 3)
-    return holdfast.multiLock([first, (first + 1) % 3].map((account) => holdfast.lock(`${account}`)))
-  }
-  const { granted } = await env.run(stream(env, transfer, TURN_MS / 10, waitTime()))
-  expect(granted.length).toBeGreaterThan((0.75 * (UNTIL_MS - FROM_MS)) / TURN_MS)
+  const object = semaphore(await openProcess(env))
+  const [{ count, granted }] = await env.run(
+    Promise.all([
+      stream(env, () => object, 250, signal(0.6 * LIMIT_MS)),
+      stream(env, () => object, 2, waitTime()),
+    ]),
+  )
+  expect(granted).toHaveLength(count)
+})
+
+test('an overloaded semaphore takes some of its own permits back without waiting for the notification', async () => {
+  expect((await shareOfCapacity(onePermit, 1, waitTime())).share).toBeGreaterThan(1.15)
 })
 
 describe.each(Object.entries({ lock, onePermit }))('beside a flood of calls for a %s', (_, make) => {

@@ -136,6 +136,42 @@ describe('an overload', () => {
   })
 })
 
+describe('the time that a caller must have left', () => {
+  test('is 500 ms once the overload has lasted for a whole limit', async () => {
+    const { clock, overload, createCall, join, leave, overloadAfter } = createQueue()
+    await overloadAfter()
+    const late = join({ waitTime: 900 })
+    await clock.advance(900)
+    leave(late)
+    const areLate = () => [499, 500].map((waitTime) => overload.isLate(createCall({ waitTime })))
+    expect(areLate()).toEqual([false, false])
+    await clock.advance(100)
+    expect(areLate()).toEqual([true, false])
+  })
+
+  test('is less than a waitTime that its first attempt outlasts', async () => {
+    const { clock, overload, createCall } = createQueue()
+    const calls = [1, 2, 3].map(() => createCall({ waitTime: 40 }))
+    await clock.advance(100)
+    for (const call of calls) overload.recordFailure(call, clock.now() - 90)
+    expect([34, 40].map((waitTime) => overload.isLate(createCall({ waitTime })))).toEqual([true, false])
+  })
+
+  test('is not changed by a very short call or by one disconnect', async () => {
+    const { clock, overload, createCall, join, leave, overloadAfter } = createQueue()
+    await overloadAfter()
+    overload.recordGrant(clock.now() - 100)
+    const [short, disconnected, patient] = [join({ waitTime: 10 }), join(ownSignal()), join(ownSignal())]
+    await clock.advance(10)
+    leave(short)
+    disconnected.fire(TIMEOUT)
+    overload.recordFailure(disconnected, clock.now() - 5)
+    expect(overload.isLate(patient)).toBe(false)
+    await clock.advance(500)
+    expect(overload.isLate(createCall({ waitTime: 199 }))).toBe(true)
+  })
+})
+
 describe('the next head of an overloaded queue', () => {
   test('is the oldest caller with enough time, and late callers follow in their order', async () => {
     const { join, overloadAfter, serve } = createQueue()
