@@ -166,7 +166,7 @@ test.each(['the same', 'another'])(
   async (where) => {
     await using env = createWorld()
     const busy = await openProcess(env)
-    const quiet = where === 'another' ? await openProcess(env) : busy
+    const quiet = where === 'another' ? await openProcess(env, 30) : busy
     const [{ count, granted }] = await env.run(
       Promise.all([
         stream(env, () => quiet.lock('b'), 250, waitTime(800)),
