@@ -236,6 +236,19 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     })
   })
 
+  test.for([{}, { leaseTime: 600_000 }])(
+    'a lease with the options %o learns at once of a forced release by its own instance',
+    async (options) => {
+      const mine = await newLock(harness.uniqueName(), { lockWatchdogTimeout: 600_000 })
+      const { signal } = await mine.acquire(options)
+      await mine.forceRelease()
+      const next = await mine.acquire()
+      await harness.env.until(() => signal.aborted, 'the signal aborts')
+      expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
+      expect(await next.release()).toBe('released')
+    },
+  )
+
   harness.slow('a fixed lease learns of a forced release at its next check', async () => {
     const name = harness.uniqueName()
     const mine = await newLock(name, { lockWatchdogTimeout: SHORT_TTL_MS })

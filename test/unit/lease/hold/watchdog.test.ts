@@ -24,6 +24,30 @@ it('the watchdog does not repeat an early renewal for a lease that is about to r
   expect(lease.signal.reason).toMatchObject({ reason: 'max-hold' })
 })
 
+it('forceRelease() tells a holder whose renewal is in flight, and checks no other lock', async () => {
+  const { clock, lock, engine } = runtimeFixture()
+  const lease = await lock('forced').acquire()
+  await lock('other').acquire()
+  engine.interceptor = (operation, run, delivery) =>
+    operation.op === 'lock.renew' && !isCheck(operation) ? neverReply(operation, run, delivery) : run()
+  await clock.advance(10_000)
+  await lock('forced').forceRelease()
+  await clock.advance(0)
+  expect(lease.signal.reason).toMatchObject({ reason: 'stolen' })
+  expect(engine.requests.filter(isCheck)).toMatchObject([{ holds: [{ name: 'forced' }] }])
+})
+
+it('forceRelease() tells the holder even if its own outcome is unknown', async () => {
+  const { clock, lock, engine } = runtimeFixture()
+  const lease = await lock().acquire()
+  engine.interceptor = (operation, run) =>
+    operation.op === 'lock.force' ? run().then(() => unavailable('unknown')) : run()
+  const forced = trackPromise(lock().forceRelease())
+  await clock.advance(5_000)
+  expect(forced.error).toMatchObject({ outcome: 'unknown' })
+  expect(lease.signal.reason).toMatchObject({ reason: 'stolen' })
+})
+
 it('a renewal reply processed after the deadline does not revive the lease', async () => {
   const fixture = runtimeFixture({ lockWatchdogTimeout: 3_000 })
   const answer = withholdReplies(fixture, 'lock.renew')
