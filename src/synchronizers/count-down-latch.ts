@@ -58,7 +58,7 @@ export interface CountDownLatch {
   /**
    * Waits until the latch is open. By default there is no time limit.
    * @throws WaitTimeoutError if `waitTime` (in milliseconds) elapses first
-   * @throws LatchExpiredError if the latch's `ttl` runs out during the wait
+   * @throws LatchExpiredError if the latch's `ttl` runs out, or the store loses the latch, during the wait
    * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
    * @example
    * ```ts
@@ -68,7 +68,7 @@ export interface CountDownLatch {
   wait(options?: WaitOptions): Promise<void>
   /**
    * Resolves to whether the latch is open, or opens within `waitTime` (in milliseconds, by default 0).
-   * @throws LatchExpiredError if the latch's `ttl` runs out during the wait
+   * @throws LatchExpiredError if the latch's `ttl` runs out, or the store loses the latch, during the wait
    * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
    * @example
    * ```ts

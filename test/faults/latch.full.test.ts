@@ -59,6 +59,29 @@ test('fault 92: wait() resolves if the latch reaches zero while the subscriber i
   await waits
 })
 
+test.for([
+  { event: 'the server loses its data', command: ['FLUSHALL'], acl: '+@all', outcome: 'LatchExpiredError' },
+  { event: 'Redisson finishes it unheard', command: ['DEL', NAME], acl: '+@all', outcome: 'open' },
+  { event: 'Redisson finishes it unheard', command: ['DEL', NAME], acl: '-hset', outcome: 'open' },
+  { event: 'Redisson finishes it unheard', command: ['DEL', NAME], acl: '-@write', outcome: 'open' },
+])('a wait for a latch ends with $outcome if $event (ACL $acl)', async ({ command, acl, outcome }) => {
+  await using fixture = await openFixture()
+  // Redisson stores only the count.
+  await fixture.command('SET', NAME, '3')
+  await fixture.command('ACL', 'SETUSER', 'waiter', 'on', '>secret', '~*', '&*', '+@all', acl)
+  const holdfast = fixture.holdfast({}, fixture.ioredis({ username: 'waiter', password: 'secret' }))
+  const wait = holdfast
+    .countDownLatch(NAME)
+    .wait()
+    .then(
+      () => 'open',
+      (error: Error) => error.name,
+    )
+  await untilSubscribed(fixture, CHANNEL)
+  await fixture.command(...command)
+  expect(await wait).toBe(outcome)
+})
+
 test('fault 92: 3,000 short-lived latches release all their waiters and leave no state', async () => {
   await using fixture = await openFixture()
   const [ours, theirs] = [fixture.holdfast(), fixture.holdfast()]

@@ -48,7 +48,7 @@ export async function waitForLatch(name: string, options: OutputOptions): Promis
         : 'has not reached zero'
     } catch (error) {
       if (!isHoldfastError(error, 'HOLDFAST_LATCH_EXPIRED')) throw error
-      return 'expired before it reached zero. If its tasks need more time, set it with a longer --ttl'
+      return 'expired before it reached zero, or the store has lost it. If its tasks need more time, set it with a longer --ttl'
     }
   })
   if (options.json === true) print(formatJson({ name, open: problem === undefined }))

@@ -216,8 +216,10 @@ export function applyToLatch<O extends LatchOperation>(
   const step: CounterUpdate<ReplyOf<O>>['step'] = (state, nowMs, { json }) => {
     const transition = applyOperation(state, { ...operation, requestMs: RECORD_TTL_MS }, nowMs)
     // An opened latch's node is ephemeral, so a missing node does not say how the latch has ended.
-    if (operation.op !== 'latch.inspect' || json !== undefined) return transition
-    return { ...transition, reply: { ...transition.reply, mayHaveLostRound: true } }
+    // Nor does a node without a round, which a later count-down may have created.
+    if (operation.op !== 'latch.inspect') return transition
+    const doubt = json === undefined ? { mayHaveLostRound: true } : { mayFinishUnseen: true }
+    return { ...transition, reply: { ...transition.reply, ...doubt } }
   }
   return counters.apply({ name: operation.name, kind: 'latch', step }, delivery)
 }

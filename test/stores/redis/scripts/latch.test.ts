@@ -52,7 +52,7 @@ const countDown = (request = RECORD_KEY, via?: Raw) =>
   run(scripts.latchCountDown, { ...commonArgs, request }, via)
 const cancel = (request = RECORD_KEY) => run(scripts.latchCancel, { ...commonArgs, request })
 const remove = (via?: Raw, request = RECORD_KEY) => run(scripts.latchDelete, { ...commonArgs, request }, via)
-const inspect = () => run(scripts.latchInspect, { latch: LATCH, round: ROUND })
+const inspect = (markMs = 0) => run(scripts.latchInspect, { latch: LATCH, round: ROUND, markMs })
 
 const seed = (value: number | string) => connection.command('SET', LATCH, String(value))
 const published = (payload: number) => [{ channel: CHANNEL, payload: String(payload) }]
@@ -257,6 +257,13 @@ describe('the latch/delete script', () => {
     await cancel()
     expect(await remove()).toMatchObject({ reply: { outcome: 'dead' }, keys: { [LATCH]: count(2) } })
   })
+})
+
+test('inspect leaves an expiring mark only for a waiter, and only beside a closed latch', async () => {
+  expect((await inspect(60_000)).keys).toEqual({})
+  await seed(2)
+  expect((await inspect()).keys).toEqual({ [LATCH]: count(2) })
+  expect((await inspect(60_000)).keys).toEqual({ [LATCH]: count(2), [ROUND]: hash({ seen: '1' }, 60_000) })
 })
 
 describe('latch scripts under adverse conditions', () => {

@@ -19,6 +19,20 @@ async function proxiedLatch(name: string) {
   return { holdfast, cable, latch, countDown }
 }
 
+test('a finished latch opens although its round has gone with the session of its finisher', async () => {
+  const { holdfast, cable } = await fixture().proxied({ identity: false })
+  const [first, second] = [await fixture().holdfast(), await fixture().holdfast()]
+  await first.countDownLatch('finished').trySetCount(1)
+  const wait = holdfast.countDownLatch('finished').wait()
+  await expect.poll(async () => (await fixture().watchers('finished')).size).toBe(1)
+  const read = cable.holdRequest(/finished/)
+  await first.countDownLatch('finished').countDown()
+  await first.close()
+  await second.countDownLatch('finished').countDown()
+  read.release()
+  await expect(wait).resolves.toBeUndefined()
+})
+
 test('a count-down that is abandoned before its write is left out of its batch', async () => {
   const { latch, countDown } = await proxiedLatch('abandoned')
   const delivery = newDelivery()

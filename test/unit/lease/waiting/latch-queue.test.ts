@@ -1,6 +1,7 @@
 /** The waiters of a latch in one process share one subscription and one poll. */
 import { describe, expect, it } from 'vitest'
 import { countDown } from '../../../../src/engine/model/latch.ts'
+import { FREE } from '../../../../src/engine/model/state.ts'
 import { MemoryEngine } from '../../../../src/stores/memory/engine.ts'
 import { Runtime } from '../../../../src/lease/runtime.ts'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../../../src/options/options.ts'
@@ -35,6 +36,12 @@ function setCountSilently({ store }: RuntimeFixture, count: number | undefined):
   store.write('x', { ...store.read('x'), value, expiresAtMs: Infinity })
 }
 
+/** Applies the last count-down, but sends no message. */
+function finishSilently({ store, clock }: RuntimeFixture): void {
+  const operation = { op: 'latch.countDown', name: 'x', request: 'last', requestMs: 120_000 } as const
+  store.write('x', countDown(store.read('x'), operation, clock.now()).state)
+}
+
 describe('waiting for a latch', () => {
   it('shares each poll among 100 waiters, and resolves all of them when the count reaches zero', async () => {
     const fixture = setUp()
@@ -58,7 +65,7 @@ describe('waiting for a latch', () => {
     await otherProcessLatch(fixture).trySetCount(1)
     const wait = trackPromise(fixture.latch().wait())
     await fixture.clock.advance(100)
-    setCountSilently(fixture, undefined)
+    finishSilently(fixture)
     await fixture.clock.advance(5_000)
     expect(wait).toHaveProperty('value')
   })
@@ -68,7 +75,7 @@ describe('waiting for a latch', () => {
     await otherProcessLatch(fixture).trySetCount(1)
     fixture.engine.interceptor = async (operation, run) => {
       const reply = await run()
-      if (operation.op === 'latch.inspect' && fixture.polls() === 1) setCountSilently(fixture, undefined)
+      if (operation.op === 'latch.inspect' && fixture.polls() === 1) finishSilently(fixture)
       return reply
     }
     const wait = trackPromise(fixture.latch().wait())
@@ -284,11 +291,38 @@ describe('a latch during an outage', () => {
   })
 })
 
+describe('a latch that the store loses', () => {
+  async function waiting(pollInterval: number) {
+    const fixture = setUp()
+    await otherProcessLatch(fixture).trySetCount(1)
+    const wait = trackPromise(fixture.latch().wait({ pollInterval }))
+    await fixture.clock.advance(100)
+    return { ...fixture, wait }
+  }
+
+  it('rejects its waiters', async () => {
+    const { store, clock, wait } = await waiting(60_000)
+    store.write('x', FREE)
+    await clock.advance(100_000)
+    expect(wait.error).toMatchObject({ code: 'HOLDFAST_LATCH_EXPIRED' })
+  })
+
+  it('is not confused with a finish whose round has expired before the next read', async () => {
+    const fixture = await waiting(200_000)
+    finishSilently(fixture)
+    await fixture.clock.advance(300_000)
+    expect(fixture.wait).toHaveProperty('value')
+  })
+})
+
 describe('a latch with a TTL', () => {
   const TTL_MS = 60_000
   const EXPIRED = { code: 'HOLDFAST_LATCH_EXPIRED' }
 
-  /** Starts a wait, and stops 100 ms before the expiry. The waiter's later reads reach the store `delayMs` late. */
+  /**
+   * Starts a wait, and stops 100 ms before the expiry. The waiter's later reads reach the store `delayMs` late, and
+   * report, as on Redis, that a finish need not leave a round.
+   */
   async function nearExpiry(delayMs: number) {
     const fixture = setUp()
     const other = otherProcessLatch(fixture)
@@ -303,7 +337,7 @@ describe('a latch with a TTL', () => {
     await fixture.clock.advance(TTL_MS - 100)
     fixture.engine.interceptor = async (_, run) => {
       await new Promise<void>((resolve) => fixture.clock.setTimer(resolve, delayMs))
-      return run()
+      return Object.assign({}, await run(), { mayFinishUnseen: true })
     }
     const end = async () => {
       await fixture.clock.advance(10_000)
