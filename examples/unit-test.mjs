@@ -39,7 +39,7 @@ await test('asks for a review if the lease is lost during the charge', async () 
     const result = pay(holdfast, (signal) => sleep(60_000, undefined, { signal })) // rejects when cancelled
     await clock.advance(0) // the charge starts
     await holdfast.lock('lock:orders:42').forceRelease()
-    await clock.advance(10_000) // the next renewal finds that the lock is gone
+    await clock.advance(0) // the holder learns that the lock is gone
     assert.equal(await result, 'needs review')
   } finally {
     await holdfast.close({ drain: 0 })

@@ -75,7 +75,7 @@ test.for([
     .wait()
     .then(
       () => 'open',
-      (error: Error) => error.name,
+      (error: unknown) => (error instanceof Error ? error.name : error),
     )
   await untilSubscribed(fixture, CHANNEL)
   await fixture.command(...command)

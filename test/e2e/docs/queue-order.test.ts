@@ -31,10 +31,10 @@ async function startWorkers(handle: (message: { body: string }) => Promise<void>
     const recipe = runInNewContext(`${code}; ({ submit, drainInbox })`, globals) as Recipe
     const worker = new Worker('inboxes', recipe.drainInbox, { connection, concurrency: 4 })
     onTestFinished(() => worker.close().then(() => holdfast.close()))
-    return { ...recipe, holdfast }
+    return recipe
   }
   const [first] = await Promise.all([startWorker(), startWorker(), startWorker()])
-  return { ...first, redis }
+  return { ...first, redis, url: server.url }
 }
 
 test("each customer's messages are handled once and in order, although some fail at first", async () => {
@@ -59,14 +59,15 @@ test("each customer's messages are handled once and in order, although some fail
 test('a holder that has lost the lock removes no message but its own', async () => {
   const started: string[] = []
   const [stale, next] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()]
-  const { submit, holdfast, redis } = await startWorkers(async ({ body }) => {
+  const { submit, url, redis } = await startWorkers(async ({ body }) => {
     started.push(body)
     if (started.length === 1) await stale.promise
     if (body === 'second') await next.promise
   })
   await submit('a', 'first')
   await eventually(() => started.length === 1, 'the first holder hangs')
-  await holdfast.lock('lock:inbox:a').forceRelease()
+  await using operator = await connect(url)
+  await operator.lock('lock:inbox:a').forceRelease()
   await submit('a', 'second')
   await eventually(() => started.includes('second'), 'the next holder has reached the second message')
   stale.resolve(undefined)

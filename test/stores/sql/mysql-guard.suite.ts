@@ -109,11 +109,12 @@ export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
   })
 
   test("SqlGuard refuses a multi-lock's lease once its last member has a newer holder", async () => {
-    await using holdfast = createHoldfast('memory:')
+    await using holdfast = createHoldfast(`memory:${resource}`)
+    await using operator = createHoldfast(`memory:${resource}`)
     const account = holdfast.fencedLock(resource)
     await using lease = await holdfast.multiLock([holdfast.fencedLock('account:1'), account]).acquire()
     await guard.seal(queryOn(a), lease)
-    await account.forceRelease()
+    await operator.fencedLock(resource).forceRelease()
     await using next = await account.acquire()
     await guard.seal(queryOn(b), next)
     await a.beginTransaction()

@@ -151,6 +151,8 @@ test('a retried change commits synchronously again, because the standby may lack
     }
     await call()
     engine.execute = execute
+    // A call's background command must not count the commits of the next call.
+    await previous
     expect.soft(writes > 0, title).toBe(effect !== 'reads')
   }
 })

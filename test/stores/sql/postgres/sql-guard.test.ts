@@ -86,7 +86,8 @@ const staleTokenError = (token: number, seen: number) => ({
 
 describe('SqlGuard on PostgreSQL', () => {
   test("refuses a multi-lock's lease once one member has a newer holder, who uses a name and a token", async () => {
-    await using holdfast = createHoldfast('memory:')
+    await using holdfast = createHoldfast(`memory:${resource}`)
+    await using operator = createHoldfast(`memory:${resource}`)
     const account = holdfast.fencedLock(resource)
     await using lease = await holdfast.multiLock([account, holdfast.fencedLock('account:1')]).acquire()
     await guard.seal(queryOn(a), lease)
@@ -94,7 +95,7 @@ describe('SqlGuard on PostgreSQL', () => {
     await a.query('BEGIN')
     await guard.check(queryOn(a), lease)
     await a.query('COMMIT')
-    await account.forceRelease()
+    await operator.fencedLock(resource).forceRelease()
     await using next = await account.acquire()
     await sealAndRead(b, next.token)
     await a.query('BEGIN')
