@@ -241,9 +241,10 @@ export function leases({ harness, kind, newLock }: LockHarness): void {
     async (options) => {
       const mine = await newLock(harness.uniqueName(), { lockWatchdogTimeout: 600_000 })
       const { signal } = await mine.acquire(options)
+      const aborted = new Promise((resolve) => signal.addEventListener('abort', resolve))
       await mine.forceRelease()
       const next = await mine.acquire()
-      await harness.env.until(() => signal.aborted, 'the signal aborts')
+      await harness.woken(aborted)
       expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
       expect(await next.release()).toBe('released')
     },
