@@ -1,4 +1,5 @@
 /** Tests a fair lock whose queue is shared by Redisson (Java) and Holdfast (Node). */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect } from 'vitest'
 import type { ExclusiveLock } from '../../../src/index.ts'
 import { PeerFairLock } from '../imitation/fair-lock.ts'
@@ -6,7 +7,7 @@ import { eventually } from '../../support/eventually.ts'
 import { both, exclusiveSuite, javaLock, type LockKind } from './exclusive.suite.ts'
 import { JavaLock, reference } from './support/java-objects.ts'
 import { trackSettled } from './support/pending.ts'
-import { VERY_LONG_MS, type TestScope, type RedissonFixture } from './support/fixture.ts'
+import { VERY_LONG_MS, WATCHDOG_MS, type TestScope, type RedissonFixture } from './support/fixture.ts'
 
 const FAIR: LockKind = {
   title: 'FairLock and getFairLock',
@@ -99,6 +100,32 @@ export function fairSuite(fixture: RedissonFixture): void {
         expect(await queueOf(scope).queue()).toEqual([])
       },
     )
+
+    // Older versions drop their own waiters too.
+    if (fixture.since('4.9.0'))
+      fixture.test('a Node waiter keeps its place behind Java waiters during a long hold', async (scope) => {
+        const fairWaitMs = 6_000
+        const other = await scope.otherJava({ fairWaitMs })
+        const node = (await scope.holdfast({ fairLockWaitTimeout: fairWaitMs })).fairLock(scope.name)
+        const lease = await node.acquire()
+        const order: string[] = []
+        const javaTurnOf = async (title: string): Promise<void> => {
+          const lock = new JavaLock(other.thread(title), FAIR.reference(scope.name))
+          await lock.lock(VERY_LONG_MS)
+          order.push(title)
+          await lock.unlock()
+        }
+        const titles = ['java 0', 'java 1', 'java 2', 'node', 'java 4']
+        const waiters = []
+        for (const title of titles) {
+          waiters.push(title === 'node' ? nodeTurn(node, title, order) : javaTurnOf(title))
+          await queued(scope, waiters.length)
+        }
+        await sleep(WATCHDOG_MS + fairWaitMs + 1_000)
+        await lease.release()
+        await Promise.all(waiters)
+        expect(order).toEqual(titles)
+      })
 
     fixture.test("Java's tryLock without a wait time fails and does not join the queue", async (scope) => {
       const { java, node } = await both(scope, FAIR)

@@ -3,6 +3,7 @@ import { describe, expect } from 'vitest'
 import { exclusiveSuite, type LockKind } from './exclusive.suite.ts'
 import { expectSafeContention, tokensOf } from './support/contention.ts'
 import { JavaLock, reference } from './support/java-objects.ts'
+import { MS } from './support/java-peer.ts'
 import type { TestScope, RedissonFixture } from './support/fixture.ts'
 
 const FENCED: LockKind = {
@@ -46,6 +47,20 @@ export function fencedSuite(fixture: RedissonFixture): void {
         expect(lease.token).toBeGreaterThan(token + 2)
       },
     )
+
+    if (fixture.since('4.9.0'))
+      fixture.test(
+        "come with Java's own lease time, and are refused at once while Node holds the lock",
+        async (scope) => {
+          const { java, node } = await fenced(scope)
+          const lease = await node.acquire({ leaseTime: 60_000 })
+          expect(await scope.thread().call(FENCED.reference(scope.name), 'tryLockAndGetToken')).toBeNull()
+          await lease.release()
+          await scope.thread().call(FENCED.reference(scope.name), 'lockAndGetToken', 60_000, MS)
+          expect(await scope.ttl()).toBeGreaterThan(30_000)
+          await java.unlock()
+        },
+      )
 
     fixture.test("are consecutive with fencingTokens: 'counter'", async (scope) => {
       const { java } = await fenced(scope)

@@ -39,6 +39,8 @@ export class UnsupportedByRedissonError extends Error {}
 export interface PeerOptions {
   /** `lockWatchdogTimeout`. */
   readonly watchdogMs: number
+  /** `fairLockWaitTimeout`. */
+  readonly fairWaitMs?: number
 }
 
 interface PendingCall {
@@ -58,9 +60,10 @@ export class JavaPeer implements AsyncDisposable {
   #lastId = 0
   #log = ''
 
-  private constructor(peer: RedissonPeer, port: number, { watchdogMs }: PeerOptions) {
+  private constructor(peer: RedissonPeer, port: number, { watchdogMs, fairWaitMs }: PeerOptions) {
     this.version = peer.version
     const settings = [`-Dport=${port}`, `-Dwatchdog=${watchdogMs}`]
+    if (fairWaitMs !== undefined) settings.push(`-DfairWait=${fairWaitMs}`)
     const argv = [peer.java, ...settings, ...peer.args]
     // setpriv makes the kernel kill Java when this process dies, even by SIGKILL.
     const [command = '', ...args] =

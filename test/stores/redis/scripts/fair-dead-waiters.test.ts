@@ -29,7 +29,14 @@ const common = { lock, queue, deadlines, channel, publish: 'PUBLISH', nowMs: STA
 const waiting = { ...common, tombstone: 'tombstone', scratch: 'scratch', waitMs: 1_000, pollMs: 1_000 }
 
 const acquire = (owner: string, join = 1) =>
-  evaluate(redis, scripts.fairAcquire, { ...waiting, owner, leaseMs: 60_000, join, wasQueued: 0 })
+  evaluate(redis, scripts.fairAcquire, {
+    ...waiting,
+    owner,
+    leaseMs: 60_000,
+    join,
+    wasQueued: 0,
+    waitedMs: 0,
+  })
 const abandon = (owner: string) => evaluate(redis, scripts.fairAbandon, { ...waiting, owner, tombstoneMs: 0 })
 const skip = (owner: string, publish = 'PUBLISH') =>
   evaluate(redis, scripts.fairSkip, { ...common, owner, publish })

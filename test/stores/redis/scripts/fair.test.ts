@@ -40,7 +40,15 @@ type Abandon = Partial<scripts.FairAbandonArgs>
 type Release = Partial<scripts.FairReleaseArgs>
 
 function acquireArgs(owner: string, args: Acquire = {}): scripts.FairAcquireArgs {
-  const defaults = { leaseMs: 30_000, waitMs: 300_000, nowMs: START, join: 1, wasQueued: 0, pollMs: 10_000 }
+  const defaults = {
+    leaseMs: 30_000,
+    waitMs: 300_000,
+    nowMs: START,
+    join: 1,
+    wasQueued: 0,
+    waitedMs: 0,
+    pollMs: 10_000,
+  }
   return {
     ...keys,
     ...publishArgs,

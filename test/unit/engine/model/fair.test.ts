@@ -183,3 +183,15 @@ describe('the queue of a fair lock', () => {
     expect(history.state).toEqual(FREE)
   })
 })
+
+test('a later waiter that has waited half its time keeps its deadline one wait per position ahead', () => {
+  const history = new History()
+  history.acquire('a:1', 0, { leaseMs: 1_000_000 })
+  for (const owner of ['b:1', 'c:1']) history.acquire(owner, 0)
+  const before = history.queue
+  history.acquire('c:1', 0, { waitedMs: 200_000 })
+  history.acquire('c:1', 900_000, { waitMs: 400_000, waitedMs: 200_000 })
+  expect(history.queue).toEqual(before)
+  history.acquire('c:1', 900_000, { waitMs: 400_000, waitedMs: 200_001 })
+  expect(history.queue).toEqual([before[0], ['c:1', clocks(900_000).wallMs + 800_000]])
+})

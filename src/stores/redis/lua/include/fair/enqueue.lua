@@ -6,6 +6,16 @@ local function wakeIfQueueLost(wasQueued, head, channel, publish)
   end
 end
 
+-- Keeps a waiter's entry from expiring behind Redisson 4.9's waiters, which postpone only their own deadlines. Each
+-- of them subtracts its wait from this deadline when it gets the lock.
+local function renewEntry(queue, deadlines, owner, waitMs, nowMs)
+  for position, queued in ipairs(redis.call('lrange', queue, 0, -1)) do
+    if queued == owner and nowMs + position * waitMs > tonumber(redis.call('zscore', deadlines, owner)) then
+      redis.call('zadd', deadlines, nowMs + position * waitMs, owner)
+    end
+  end
+end
+
 -- Appends the owner to the queue, or keeps its existing entry. Returns the estimated wait in ms.
 local function enqueue(queue, deadlines, owner, options)
   local nowMs, waitMs, ttlMs = options.nowMs, options.waitMs, options.ttlMs
@@ -21,6 +31,8 @@ local function enqueue(queue, deadlines, owner, options)
   local lagMs = options.head == owner and deadlineLagMs(deadlines, owner, waitMs, nowMs + estimatedWaitMs) or 0
   if lagMs > 0 then
     shiftDeadlines(deadlines, options.scratch, redis.call('lrange', queue, 0, -1), 1, lagMs)
+  elseif options.head ~= owner and options.waitedMs > waitMs / 2 then
+    renewEntry(queue, deadlines, owner, waitMs, nowMs)
   end
   return estimatedWaitMs
 end
