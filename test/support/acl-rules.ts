@@ -3,7 +3,7 @@ import type { ObjectKind } from '../../src/engine/facts.ts'
 import { ACL_REQUIREMENTS } from '../../src/stores/redis/doctor/requirements.ts'
 
 /** The commands that every object needs. */
-const BASE = ['evalsha', 'eval', 'publish', 'subscribe', 'unsubscribe', 'ping', 'info', 'wait']
+const BASE = ['evalsha', 'eval', 'publish', 'subscribe', 'unsubscribe', 'ping', 'info', 'time', 'wait']
 
 /**
  * Returns the documented `ACL SETUSER` rules for these kinds of object, with names that match the pattern

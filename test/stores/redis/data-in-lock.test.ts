@@ -41,6 +41,7 @@ beforeAll(async () => {
     all: rules,
     persistent: [...rules, '+persist'],
     plain: documentedAclRules(['lock'], 'user:*'),
+    timeless: [...rules, '+persist', '-time'],
     mute: [...rules, '-publish'],
   }
   for (const [user, userRules] of Object.entries(users))
@@ -107,6 +108,32 @@ test("a release that takes nearly a commandTimeout to arrive still removes the l
     // The holder's clock stands still, so this is what the release would find 2.9 s late.
     await server.send('PEXPIRE', KEY, 7_100)
   })
+  expect(await server.send('PTTL', KEY)).toBe(-1)
+})
+
+test.each(Object.entries(USES))("%s removes the lease's TTL if its release is 8 s late", async (_, use) => {
+  const clock = new ManualClock(Date.now() - 8_000)
+  await using holdfast = await connect(`redis://persistent:secret@127.0.0.1:${server.port}`, {
+    clock,
+    identity: false,
+  })
+  await use(holdfast, async () => {
+    await writeRecord()
+    // The holder's clock stands still, 8 s ago.
+    await server.send('PEXPIRE', KEY, Number(await server.send('PTTL', KEY)) - 8_000)
+  })
+  expect(await server.send('PTTL', KEY)).toBe(-1)
+})
+
+test("a clock that is behind by more than the lease leaves the application's own TTL", async () => {
+  await using holdfast = await connect(`redis://127.0.0.1:${server.port}`, { clock: new ManualClock() })
+  await holdfast.lock(KEY).using(() => writeRecord().then(() => server.send('PEXPIRE', KEY, 15_000)))
+  expect(await server.send('PTTL', KEY)).toBeGreaterThan(0)
+})
+
+test('a user who may not run TIME keeps the data after a punctual release', async () => {
+  await using holdfast = await connectAs('timeless')
+  await holdfast.lock(KEY).using(() => writeRecord())
   expect(await server.send('PTTL', KEY)).toBe(-1)
 })
 

@@ -3,6 +3,7 @@ import { EngineError, abandonedError, asUnknown, type Delivery, type Engine } fr
 import { isGranted, type AcquireOperation } from '../../../engine/grants.ts'
 import type { Operation, ReplyOf } from '../../../engine/operations.ts'
 import { pause, type Clock } from '../../../util/clock.ts'
+import { waitAtMost } from '../../../util/timeouts.ts'
 import { translateError } from '../errors.ts'
 import { EvictionMeter, MIN_SPAN_MS, type EvictionVerdict } from './evictions.ts'
 import { Restarts } from './restarts.ts'
@@ -15,6 +16,8 @@ const RESTART_OBSTACLE =
 const EVICTION_MEMORY_MS = 30_000
 
 const MIN_REPEAT_MS = 100
+/** A holder must hear of a loss even if INFO is not answered. */
+const MAX_EXPLANATION_MS = 100
 
 const ignore = (): void => undefined
 
@@ -45,6 +48,25 @@ export class GrantGate {
   watch(operation: Operation): void {
     const name = 'holds' in operation ? operation.holds[0]?.name : undefined
     if (name !== undefined) this.#refresh(name, this.#clock.now())
+  }
+
+  /** Passes on the reply to a renewal or check. A loss briefly waits for the reading that may explain it. */
+  async explainLoss<R extends object>(operation: Operation, pendingReply: Promise<R>): Promise<R> {
+    const reply = await pendingReply
+    const name = 'holds' in operation ? operation.holds[0]?.name : undefined
+    const isLost =
+      'results' in reply &&
+      Array.isArray(reply.results) &&
+      reply.results.some((result) => result !== 'renewed')
+    if (!isLost || name === undefined) return reply
+    // Even a current reading can precede the restart, if the client has reconnected without any sign.
+    if (this.#state.current(name, this.#clock.now())?.refusal === undefined)
+      await waitAtMost(MAX_EXPLANATION_MS, this.#state.read(name), { clock: this.#clock, keepAlive: false })
+    return reply
+  }
+
+  hasRestartedSince(name: string, atMs: number): boolean {
+    return this.#restarts.hasRestartedSince(this.#state.primaryOf(name), atMs)
   }
 
   /** Takes a reading, so that the pause after a restart runs out while the instance is idle. */
@@ -80,11 +102,16 @@ export class GrantGate {
     const sentAtMs = this.#clock.now()
     const names = namesOf(operation)
     for (const name of names) this.#refresh(name, sentAtMs)
+    // The first acquire is sent before any reading, so it may have to be repeated to bless its keys.
+    const wasBlessing = this.#state.needsBlessing
     return pendingReply.then((reply) => {
-      if (!isGranted(reply) || this.#isOpen(names, sentAtMs)) return reply
+      if (!isGranted(reply) || (this.#isOpen(names, sentAtMs) && !this.#lacksBlessing(wasBlessing)))
+        return reply
       return this.#holdBack(operation, sentAtMs, delivery)
         .then((hasPaused) =>
-          hasPaused && !delivery.abandoned ? this.#repeat<O>(operation, delivery) : reply,
+          (hasPaused || this.#lacksBlessing(wasBlessing)) && !delivery.abandoned
+            ? this.#repeat<O>(operation, delivery)
+            : reply,
         )
         .catch((error: unknown) => {
           // The server has granted, so the caller must undo that.
@@ -133,6 +160,10 @@ export class GrantGate {
     const renewalMs = 'leaseMs' in operation ? Math.max(MIN_REPEAT_MS, operation.leaseMs / 3) : Infinity
     await pause(this.#clock, Math.min(pauseMs, renewalMs), false)
     return true
+  }
+
+  #lacksBlessing(wasBlessing: boolean): boolean {
+    return this.#state.needsBlessing && !wasBlessing
   }
 
   #isEvicting(name: string): boolean {

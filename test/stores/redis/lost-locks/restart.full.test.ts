@@ -1,5 +1,6 @@
 /** A server that restarts without its data has lost every lock, and their holders must hear of it first. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
   connect,
@@ -284,6 +285,98 @@ test(
     await reloaded
     await admin[Symbol.asyncDispose]()
     await eventually(() => signal.aborted, 'the holder knows')
+  },
+  TIMEOUT_MS,
+)
+
+test.each<[string, (url: string) => Promise<Holdfast>]>([
+  ['connect()', (url) => connect(url, { commandTimeout: 30_000 })],
+  ['an address', (url) => Promise.resolve(createHoldfast(url))],
+  [
+    'its own client',
+    (url) => {
+      const client = new Redis(url, { retryStrategy: () => 50 }).on('error', () => undefined)
+      onTestFinished(() => client.disconnect())
+      return Promise.resolve(createHoldfast(client))
+    },
+  ],
+])(
+  'a process that starts during an outage with %s lets the holder hear of the restart first',
+  async (_, open) => {
+    const server = stoppedLast(await startRedis())
+    const url = `redis://127.0.0.1:${server.port}`
+    const client = new Redis(url, { retryStrategy: () => null }).on('error', () => undefined)
+    onTestFinished(() => client.disconnect())
+    await using holder = createHoldfast(client, RARE_RENEWALS)
+    const lease = await holder.lock('a').acquire()
+    await shutDown(server)
+    const overlap = open(url).then(async (holdfast) => {
+      await using newcomer = holdfast
+      return await newcomer.lock('a').using({ waitTime: 60_000 }, () => lease.held)
+    })
+    await sleep(1_000)
+    await server.restart()
+    await Promise.race([overlap, untilGranted(server, 'a')])
+    await client.connect()
+    expect(await overlap).toBe(false)
+  },
+  TIMEOUT_MS,
+)
+
+test(
+  'a connect() that follows a failed one also observes the pause',
+  async () => {
+    const server = stoppedLast(await startRedis())
+    const url = `redis://127.0.0.1:${server.port}`
+    // With data to load, the pause does not depend on how soon the client connects.
+    await server.send('SET', 'data', 1)
+    await server.send('SAVE')
+    await shutDown(server)
+    await expect(connect(url)).rejects.toThrow(/ECONNREFUSED|listen/)
+    await server.start()
+    const clock = new ManualClock()
+    await using holdfast = await connect(url, { clock, identity: false })
+    const call = markHandled(holdfast.lock('a').acquire({ waitTime: 700 }))
+    await untilGranted(server, 'a')
+    await untilSettled(clock, call)
+    await expect(call).rejects.toThrow(/has just restarted/)
+  },
+  TIMEOUT_MS,
+)
+
+const RESTART_LOSS = {
+  reason: 'stolen',
+  message: expect.stringMatching(/the server has restarted/) as unknown,
+}
+
+test(
+  'with every client, a lease that a restart has ended says so',
+  async () => {
+    const server = stoppedLast(await startRedis())
+    const losses: Promise<unknown>[] = []
+    for (const kind of ALL) {
+      const lock = (await join(kind, { kind: 'server', port: server.port })).lock(kind.name)
+      const { signal } = await lock.acquire()
+      losses.push(once(signal, 'abort').then((): unknown => signal.reason))
+    }
+    await shutDown(server).then(() => server.restart())
+    expect(await Promise.all(losses)).toMatchObject(ALL.map(() => RESTART_LOSS))
+  },
+  TIMEOUT_MS,
+)
+
+test(
+  'using() and once() name the restart, but not for a lease that is removed afterwards',
+  async () => {
+    const server = stoppedLast(await startRedis())
+    await using holdfast = await connect(`redis://127.0.0.1:${server.port}`)
+    const work = async ({ signal }: { readonly signal: AbortSignal }) => {
+      await Promise.all([once(signal, 'abort'), server.restart()])
+    }
+    await expect(holdfast.lock('a').using(work)).rejects.toMatchObject(RESTART_LOSS)
+    await expect(holdfast.once('job', { every: 3_600_000 }, work)).rejects.toMatchObject(RESTART_LOSS)
+    const removed = holdfast.lock('a').using({ waitTime: 30_000 }, () => server.send('DEL', 'a'))
+    await expect(removed).rejects.toThrow(/the key was removed/)
   },
   TIMEOUT_MS,
 )

@@ -19,8 +19,10 @@ local function transfer()
   writeTombstone(KEYS[2], ARGV[4])
   if not isDuplicate then
     -- Run HDEL first: a server that is out of memory accepts HDEL, and then accepts all later writes in the script.
-    redis.call('hdel', lock, owner)
+    redis.call('hdel', lock, '')
+    -- Removing the owner first would delete the key, and its blessing with it.
     redis.call('hset', lock, nextOwner, 1)
+    redis.call('hdel', lock, owner)
     redis.call('pexpire', lock, ARGV[3])
     redis.pcall(ARGV[6], ARGV[5], '0')
   elseif redis.call('pttl', lock) <= tonumber(ARGV[3]) then

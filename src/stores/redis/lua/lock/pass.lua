@@ -6,6 +6,7 @@
 -- RETURNS -1: taken
 -- RETURNS -2: dead
 -- RETURNS -5: reserved
+-- INCLUDE: bless
 -- INCLUDE: reservation
 -- INCLUDE: owners
 -- INCLUDE: has-data
@@ -14,6 +15,7 @@ if redis.call('hexists', lock, nextOwner) == 1 then
   if redis.call('pttl', lock) <= tonumber(ARGV[3]) then
     redis.call('pexpire', lock, ARGV[3])
   end
+  bless(lock)
   return 1
 end
 if redis.call('exists', KEYS[2]) == 1 then
@@ -29,4 +31,5 @@ if redis.call('hdel', lock, ARGV[1]) == 0 then
 end
 redis.call('hset', lock, nextOwner, 1)
 redis.call('pexpire', lock, ARGV[3])
+bless(lock)
 return 1

@@ -6,6 +6,7 @@
 -- RETURNS -2: dead index:integer
 -- RETURNS -3: wrongType index:integer
 -- RETURNS -5: reserved index:integer
+-- INCLUDE: bless
 -- INCLUDE: reservation
 -- INCLUDE: owners
 
@@ -43,5 +44,6 @@ for i = 1, size do
   if redis.call('pttl', KEYS[i]) <= leaseMs then
     redis.call('pexpire', KEYS[i], ARGV[2])
   end
+  bless(KEYS[i])
 end
 return 1

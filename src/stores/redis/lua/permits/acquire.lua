@@ -7,6 +7,7 @@
 -- RETURNS -3: wrongType
 -- RETURNS -4: uninitialised
 -- RETURNS -5: reserved
+-- INCLUDE: bless
 -- INCLUDE: reservation
 -- INCLUDE: permits/values
 -- INCLUDE: parse-integer
@@ -32,6 +33,8 @@ end
 local held, zaddArgs = leaseEntries(leases, ids, expiresAtMs)
 if #held == requested then
   redis.call('zadd', leases, 0, ids[1], unpack(zaddArgs)) -- Changes a score, so that a WAIT covers this duplicate.
+  bless(counter)
+  bless(leases)
   local total = (available or 0) + redis.call('zcard', leases)
   return countsReply(1, available or 0, total, 0, available and overriderOf(record, total, option) or '')
 end
@@ -63,6 +66,8 @@ else
   available = redis.call('decrby', counter, requested)
   redis.call('zadd', leases, unpack(zaddArgs))
   alignExpiry(counter, leases, optionKey)
+  bless(counter)
+  bless(leases)
   reply = countsReply(1, available, total, available > 0 and 0 or msUntilNextExpiry(leases, earlierNowMs), overriddenBy)
 end
 if toPublish and toPublish > 0 then

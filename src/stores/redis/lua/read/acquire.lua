@@ -8,6 +8,7 @@
 -- RETURNS -2: dead
 -- RETURNS -3: wrongType
 -- RETURNS -5: reserved
+-- INCLUDE: bless
 -- INCLUDE: reservation
 -- INCLUDE: owners
 -- INCLUDE: read-write/readers
@@ -57,4 +58,5 @@ writeHolds(lock, owner, count, held, ARGV[4])
 if ttlMs <= leaseMs then
   redis.call('pexpire', lock, ARGV[4])
 end
+bless(lock)
 return 1

@@ -7,6 +7,7 @@
 -- RETURNS -2: dead
 -- RETURNS -3: wrongType
 -- RETURNS -5: reserved
+-- INCLUDE: bless
 -- INCLUDE: reservation
 -- INCLUDE: parse-integer
 local semaphore, request = KEYS[1], KEYS[2]
@@ -25,6 +26,7 @@ if record then
   -- The client may send WAIT after this script. Since Redis 7.2, WAIT covers only its own connection's
   -- writes, and the original request may have used another connection, so this duplicate must write too.
   redis.call('pexpire', request, ARGV[3])
+  bless(semaphore)
   return {1, value or '0'}
 end
 if not value and count < 0 then
@@ -55,6 +57,7 @@ if not value and count > 0 then
   redis.pcall(ARGV[5], ARGV[4], available)
 end
 if granted then
+  bless(semaphore)
   return {1, available}
 end
 return {0, available}

@@ -8,6 +8,7 @@
 -- RETURNS -2: dead
 -- RETURNS -3: wrongType
 -- RETURNS -5: reserved
+-- INCLUDE: bless
 -- INCLUDE: reservation
 -- INCLUDE: waitlist
 -- INCLUDE: owners
@@ -24,6 +25,7 @@ if found == 0 or found and redis.call('exists', lock, KEYS[2]) == 0 then
   end
   redis.call('hset', lock, 'mode', 'write', writer, '1')
   redis.call('pexpire', lock, ARGV[3])
+  bless(lock)
   return 1
 end
 
@@ -37,6 +39,7 @@ if held then
   if tonumber(held) < count then
     redis.call('hset', lock, writer, ARGV[2])
   end
+  bless(lock)
   return 1
 end
 if count > 1 then

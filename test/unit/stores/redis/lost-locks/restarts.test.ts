@@ -17,7 +17,16 @@ function after(...sightings: readonly (Sighting | { readonly reconnectedAt: numb
     const [primary, started, at, others] = sighting
     const fields = { run_id: started, server_time_usec: at * 1e6, uptime_in_seconds: at - started, ...others }
     const info = new Map(Object.entries(fields).map(([name, value]) => [name, String(value)]))
-    const reading = { primary, key: '', info, refusal: undefined, generation: 0, freshUntilMs: 0 }
+    const followsOutage = info.has('followsOutage')
+    const reading = {
+      primary,
+      key: '',
+      info,
+      refusal: undefined,
+      generation: 0,
+      followsOutage,
+      freshUntilMs: 0,
+    }
     restarts.record(reading, at * 1_000)
   }
   return restarts
@@ -66,4 +75,28 @@ test('a restart is forgotten once it is old', () => {
   ]
   expect(after(...sightings).isPending).toBe(true)
   expect(after(...sightings, ['a', 101, 131]).isPending).toBe(false)
+})
+
+test.each([
+  [2, {}, 2_000],
+  [3, {}, 0],
+  [4, { cluster_enabled: 1 }, 2_000],
+  [5, { cluster_enabled: 1 }, 0],
+  [20, { loading: 1 }, 2_000],
+  [20, { rdb_last_load_keys_loaded: 7 }, 2_000],
+  [40, { rdb_last_load_keys_loaded: 7 }, 0],
+])(
+  'after an outage, a first reading with an uptime of %i s and %o delays grants by %i ms',
+  (uptime, fields, pauseMs) => {
+    expect(after(['a', 100 - uptime, 100, { ...fields, followsOutage: 1 }]).pauseMs('a', 100_000)).toBe(
+      pauseMs,
+    )
+  },
+)
+
+test('a restart explains only the loss of leases that its own server confirmed earlier', () => {
+  const restarts = after(['a', 0, 100], ['b', 1, 100], ['a', 101, 102], ['b', 95, 102, PROMOTED])
+  expect(restarts.hasRestartedSince('a', 101_000)).toBe(true)
+  expect(restarts.hasRestartedSince('a', 103_000)).toBe(false)
+  expect(restarts.hasRestartedSince('b', 101_000)).toBe(false)
 })

@@ -10,6 +10,7 @@ local function keepMinimumHold(lock, owner, minHoldField, keepMs)
     keptField = owner
     redis.pcall('pexpire', holdKey(lock, owner, 1), keepMs)
   end
+  bless(holdKey(lock, keptField, 1))
   redis.call('hset', lock, keptField, '1')
   if redis.call('pttl', lock) < keepMs then
     redis.call('pexpire', lock, keepMs)

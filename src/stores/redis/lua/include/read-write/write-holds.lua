@@ -12,6 +12,7 @@ local function writeHolds(lock, owner, count, held, lease)
     if type(remainingMs) ~= 'number' or remainingMs < leaseMs then
       try('set', holdKey(lock, owner, i), '1', 'px', lease)
     end
+    bless(holdKey(lock, owner, i))
   end
 end
 
@@ -20,5 +21,7 @@ local function writeFirstReader(lock, owner, lease)
   redis.call('hset', lock, 'mode', 'read', owner, '1')
   redis.call('set', holdKey(lock, owner, '1'), '1', 'px', lease)
   redis.call('pexpire', lock, lease)
+  bless(lock)
+  bless(holdKey(lock, owner, '1'))
   return 1
 end
