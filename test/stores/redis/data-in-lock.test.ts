@@ -111,19 +111,23 @@ test("a release that takes nearly a commandTimeout to arrive still removes the l
   expect(await server.send('PTTL', KEY)).toBe(-1)
 })
 
-test.each(Object.entries(USES))("%s removes the lease's TTL if its release is 8 s late", async (_, use) => {
-  const clock = new ManualClock(Date.now() - 8_000)
-  await using holdfast = await connect(`redis://persistent:secret@127.0.0.1:${server.port}`, {
-    clock,
-    identity: false,
-  })
-  await use(holdfast, async () => {
-    await writeRecord()
-    // The holder's clock stands still, 8 s ago.
-    await server.send('PEXPIRE', KEY, Number(await server.send('PTTL', KEY)) - 8_000)
-  })
-  expect(await server.send('PTTL', KEY)).toBe(-1)
-})
+// A tenth of a minimum hold's TTL is spared in any case.
+test.each(Object.entries(USES).filter(([kind]) => !kind.endsWith('minHold')))(
+  "%s removes the lease's TTL if its release is 8 s late",
+  async (_, use) => {
+    const clock = new ManualClock(Date.now() - 8_000)
+    await using holdfast = await connect(`redis://persistent:secret@127.0.0.1:${server.port}`, {
+      clock,
+      identity: false,
+    })
+    await use(holdfast, async () => {
+      await writeRecord()
+      // The holder's clock stands still, 8 s ago.
+      await server.send('PEXPIRE', KEY, Number(await server.send('PTTL', KEY)) - 8_000)
+    })
+    expect(await server.send('PTTL', KEY)).toBe(-1)
+  },
+)
 
 test("a clock that is behind by more than the lease leaves the application's own TTL", async () => {
   await using holdfast = await connect(`redis://127.0.0.1:${server.port}`, { clock: new ManualClock() })
