@@ -24,7 +24,8 @@ async function start(...config: string[]) {
     if (!hasBless) {
       const variants = Object.values(scripts).map(({ script }) => withBlessing(script))
       const digests = variants.filter(({ source }) => source.includes('isBlessing')).map(({ sha }) => sha)
-      return expect(await server.send('SCRIPT', 'EXISTS', ...digests)).not.toContain(1)
+      expect(await server.send('SCRIPT', 'EXISTS', ...digests)).not.toContain(1)
+      return
     }
     const keys = String(await server.send('KEYS', '*')).split(',')
     for (const key of keys)
