@@ -375,6 +375,8 @@ test(
     }
     await expect(holdfast.lock('a').using(work)).rejects.toMatchObject(RESTART_LOSS)
     await expect(holdfast.once('job', { every: 3_600_000 }, work)).rejects.toMatchObject(RESTART_LOSS)
+    const both = holdfast.multiLock([holdfast.lock('b'), holdfast.lock('c')])
+    await expect(both.using({ waitTime: 30_000 }, work)).rejects.toMatchObject(RESTART_LOSS)
     const removed = holdfast.lock('a').using({ waitTime: 30_000 }, () => server.send('DEL', 'a'))
     await expect(removed).rejects.toThrow(/the key was removed/)
   },
