@@ -13,8 +13,9 @@ export function quoted(text: string): string {
   return `'${escapeUnprintable(abbreviate(text))}'`
 }
 
-/** Matches from where a password may begin: in a URL, in `NAME=value` or in `user:password@host`. */
+/** Matches from where a password may begin: in a URL, in `NAME=value`, in `user:password@host` or in MySQL's `-pPASSWORD`. */
 function passwordPatternOf(argument: string): RegExp {
+  if (/^-p./s.test(argument)) return /(-p).*/s
   return argument.includes('@') ? /(=|:\/*).*/s : /(=|:\/\/).*/s
 }
 

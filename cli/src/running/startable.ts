@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { closeSync, existsSync, openSync, readSync } from 'node:fs'
 import { join } from 'node:path'
 import { EXIT_CODES, Exit } from '../exit.ts'
+import { withoutPassword } from '../output/text.ts'
 import { findExecutables } from './process-group.ts'
 
 /** What may come before the program of a shell line: variables other than PATH, and `exec` without options. */
@@ -49,7 +50,7 @@ function faultOfFile(file: string | undefined): Exit | undefined {
   const paths = file.includes('/') ? [file] : folders.map((folder) => join(folder, file))
   return file !== '' && paths.some((path) => existsSync(path))
     ? new Exit(EXIT_CODES.notExecutable, `${file}: permission denied`)
-    : new Exit(EXIT_CODES.notFound, `${file}: not found`)
+    : new Exit(EXIT_CODES.notFound, `${withoutPassword(file)}: not found`)
 }
 
 function readStart(path: string): string {
