@@ -40,3 +40,11 @@ test.for([
 ] as const)('keeps a grant for %s, which asks %i ms late and waits %i ms', async ([caller, lateMs, ms]) => {
   expect(await ask(caller, lateMs, ms)).toEqual([true, true])
 })
+
+test('a background task that asks too late leaves the tick to other hosts', async () => {
+  await using holdfast = await connect(`memory:${crypto.randomUUID()}`)
+  const at = new Date(Date.now() - 6_000)
+  const handleShouldRun = () => holdfast.cronCoordinator().shouldRun(`x:${at.toJSON()}`)
+  await expect(handleShouldRun()).rejects.toThrow('too late')
+  expect(await holdfast.once('x', { at }, () => 1)).toEqual({ ran: true, value: 1 })
+})
