@@ -66,6 +66,7 @@ test.for([
   { event: 'Redisson finishes it unheard', command: ['DEL', NAME], acl: '-@write', outcome: 'open' },
 ])('a wait for a latch ends with $outcome if $event (ACL $acl)', async ({ command, acl, outcome }) => {
   await using fixture = await openFixture()
+  await fixture.command('ACL', 'LOG', 'RESET')
   // Redisson stores only the count.
   await fixture.command('SET', NAME, '3')
   await fixture.command('ACL', 'SETUSER', 'waiter', 'on', '>secret', '~*', '&*', '+@all', acl)
@@ -78,6 +79,7 @@ test.for([
       (error: unknown) => (error instanceof Error ? error.name : error),
     )
   await untilSubscribed(fixture, CHANNEL)
+  if (acl === '-@write') expect(await fixture.command('ACL', 'LOG')).toEqual([])
   await fixture.command(...command)
   expect(await wait).toBe(outcome)
 })

@@ -120,3 +120,19 @@ test.each([
   },
   TIMEOUT_MS,
 )
+
+test("a latch opens if Redisson finishes it after the server has evicted its waiter's mark", async () => {
+  await using server = await startRedis({ config: ['maxmemory-policy volatile-ttl'] })
+  await using holdfast = await connect(server.url, { identity: false })
+  await server.send('SET', 'latch', '3')
+  const wait = holdfast.countDownLatch('latch').wait()
+  await eventually(
+    async () => String(await server.send('INFO', 'commandstats')).includes('cmdstat_hset:calls=2'),
+    'the waiter sleeps',
+  )
+  // A full server evicts the mark, but not the latch, which has no TTL.
+  await server.send('CONFIG', 'SET', 'maxmemory', '1')
+  await eventually(async () => (await server.send('DBSIZE')) === 1, 'the mark is evicted')
+  await server.send('DEL', 'latch')
+  await expect(wait).resolves.toBeUndefined()
+})
