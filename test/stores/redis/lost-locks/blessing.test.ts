@@ -96,6 +96,28 @@ test("the application's data under a lock's key can be evicted after the release
   await expectBlessed(/^$/)
 })
 
+test.each(['lock', 'fairLock', 'fencedLock', 'spinLock', 'mutex', 'read', 'write'] as const)(
+  'a value that the application has set over a lock (%s) can be evicted after the release',
+  async (kind) => {
+    const { server, open, expectBlessed } = await start()
+    const holdfast = await open()
+    const lease = await (
+      kind === 'read' || kind === 'write' ? holdfast.readWriteLock('a')[kind] : holdfast[kind]('a')
+    ).acquire()
+    await server.send('SET', 'a', 'cached')
+    await lease.release()
+    await expectBlessed(/^$/)
+  },
+)
+
+test.each(['lock', 'mutex'] as const)('so can one that a renewal finds over a %s', async (kind) => {
+  const { server, open, expectBlessed } = await start()
+  const lease = await (await open())[kind]('a').acquire()
+  await server.send('SET', 'a', 'cached')
+  await expect(lease.extend(60_000)).rejects.toThrow()
+  await expectBlessed(/^$/)
+})
+
 test.each(['maxmemory-policy noeviction', 'user default on nopass ~* &* +@all -@dangerous +info +acl +keys'])(
   'with "%s", locks are granted without BLESS',
   async (setting) => {

@@ -4,6 +4,7 @@
 -- KEYS: locks...
 -- ARGV: ttlMs:integer, owners:string...
 -- RETURNS: results:integer...
+-- INCLUDE: bless
 local ttlMs = tonumber(ARGV[1])
 local results = {}
 for i, lock in ipairs(KEYS) do
@@ -16,6 +17,7 @@ for i, lock in ipairs(KEYS) do
   elseif held == 0 and redis.call('exists', lock) == 0 then
     results[i] = 0
   else
+    unblessIfOverwritten(lock)
     results[i] = -1
   end
 end

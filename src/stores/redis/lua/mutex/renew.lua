@@ -4,6 +4,7 @@
 -- KEYS: mutexes...
 -- ARGV: ttlMs:integer, owners:string...
 -- RETURNS: results:integer...
+-- INCLUDE: bless
 local ttlMs = tonumber(ARGV[1])
 local results = {}
 for i, mutex in ipairs(KEYS) do
@@ -14,6 +15,7 @@ for i, mutex in ipairs(KEYS) do
     end
     results[i] = 1
   else
+    unblessIfOverwritten(mutex)
     results[i] = holder and -1 or 0
   end
 end

@@ -4,6 +4,7 @@
 -- KEYS: locks...
 -- ARGV: ttlMs:integer, owners:string...
 -- RETURNS: results:integer...
+-- INCLUDE: bless
 -- INCLUDE: owners
 -- INCLUDE: read-write/readers
 local ttlMs = tonumber(ARGV[1])
@@ -19,6 +20,7 @@ end
 local results = {}
 for i, lock in ipairs(KEYS) do
   local owner = ARGV[i + 1]
+  unblessIfOverwritten(lock)
   local held = redis.pcall('hget', lock, owner)
   -- A reader's lease is the TTL of a separate key. If that key is missing, the reader has lost the lock.
   local firstHoldKey = holdKey(lock, owner, 1)
