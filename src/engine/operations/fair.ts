@@ -28,8 +28,8 @@ export interface FairAcquire {
    * data was lost. All waiters are then woken so that they rejoin it.
    */
   readonly wasQueued: boolean
-  /** How long the call has waited. After half of `waitMs`, its attempts keep its own entry from expiring. */
-  readonly waitedMs?: number | undefined
+  /** The time since the owner's entry was made or renewed. Above half of `waitMs`, the attempt renews it, which reads the whole queue. */
+  readonly entryAgeMs?: number | undefined
   /**
    * The longest interval at which waiters poll the lock. When a waiter becomes first in the queue, the engine
    * wakes it only if its next poll could come too late: the lock is free, or the lock or the waiter's queue

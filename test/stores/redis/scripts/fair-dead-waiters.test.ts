@@ -35,7 +35,7 @@ const acquire = (owner: string, join = 1) =>
     leaseMs: 60_000,
     join,
     wasQueued: 0,
-    waitedMs: 0,
+    entryAgeMs: 0,
   })
 const abandon = (owner: string) => evaluate(redis, scripts.fairAbandon, { ...waiting, owner, tombstoneMs: 0 })
 const skip = (owner: string, publish = 'PUBLISH') =>

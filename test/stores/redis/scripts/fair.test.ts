@@ -46,7 +46,7 @@ function acquireArgs(owner: string, args: Acquire = {}): scripts.FairAcquireArgs
     nowMs: START,
     join: 1,
     wasQueued: 0,
-    waitedMs: 0,
+    entryAgeMs: 0,
     pollMs: 10_000,
   }
   return {

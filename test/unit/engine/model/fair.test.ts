@@ -189,9 +189,9 @@ test('a later waiter that has waited half its time keeps its deadline one wait p
   history.acquire('a:1', 0, { leaseMs: 1_000_000 })
   for (const owner of ['b:1', 'c:1']) history.acquire(owner, 0)
   const before = history.queue
-  history.acquire('c:1', 0, { waitedMs: 200_000 })
-  history.acquire('c:1', 900_000, { waitMs: 400_000, waitedMs: 200_000 })
+  history.acquire('c:1', 0, { entryAgeMs: 200_000 })
+  history.acquire('c:1', 900_000, { waitMs: 400_000, entryAgeMs: 200_000 })
   expect(history.queue).toEqual(before)
-  history.acquire('c:1', 900_000, { waitMs: 400_000, waitedMs: 200_001 })
+  history.acquire('c:1', 900_000, { waitMs: 400_000, entryAgeMs: 200_001 })
   expect(history.queue).toEqual([before[0], ['c:1', clocks(900_000).wallMs + 800_000]])
 })

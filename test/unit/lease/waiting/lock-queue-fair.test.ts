@@ -403,6 +403,17 @@ test('the first fair lock waiter keeps its position until its deadline when its 
   expect(next.value).toBeDefined()
 })
 
+test('a fair lock waiter renews its entry once in half of its wait', async () => {
+  const fixture = runtimeFixture({ fairLockWaitTimeout: 60_000 })
+  await otherProcessLock(fixture).acquire({ leaseTime: 3_600_000 })
+  void fairLock(fixture).acquire()
+  await fixture.clock.advance(110_000)
+  const ages = fixture.engine.requests.flatMap((request) =>
+    request.op === 'fair.acquire' ? request.entryAgeMs : [],
+  )
+  expect(ages.filter((ageMs = 0) => ageMs > 30_000)).toEqual([35_000, 35_000, 35_000])
+})
+
 describe('near the end of its waitTime, a fair lock waiter', () => {
   /** The waiter's attempts take 100 ms, so its last one starts after 1,800 ms. */
   async function startWaiter(leaseTime = 60_000, slowAttempt = -1) {

@@ -10,8 +10,9 @@ end
 -- of them subtracts its wait from this deadline when it gets the lock.
 local function renewEntry(queue, deadlines, owner, waitMs, nowMs)
   for position, queued in ipairs(redis.call('lrange', queue, 0, -1)) do
-    if queued == owner and nowMs + position * waitMs > tonumber(redis.call('zscore', deadlines, owner)) then
-      redis.call('zadd', deadlines, nowMs + position * waitMs, owner)
+    if queued == owner then
+      local renewedMs = nowMs + position * waitMs
+      return renewedMs > tonumber(redis.call('zscore', deadlines, owner)) and redis.call('zadd', deadlines, renewedMs, owner)
     end
   end
 end
@@ -31,7 +32,7 @@ local function enqueue(queue, deadlines, owner, options)
   local lagMs = options.head == owner and deadlineLagMs(deadlines, owner, waitMs, nowMs + estimatedWaitMs) or 0
   if lagMs > 0 then
     shiftDeadlines(deadlines, options.scratch, redis.call('lrange', queue, 0, -1), 1, lagMs)
-  elseif options.head ~= owner and options.waitedMs > waitMs / 2 then
+  elseif options.head ~= owner and options.entryAgeMs > waitMs / 2 then
     renewEntry(queue, deadlines, owner, waitMs, nowMs)
   end
   return estimatedWaitMs
