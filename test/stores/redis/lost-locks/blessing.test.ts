@@ -106,7 +106,8 @@ test.each(['lock', 'fairLock', 'fencedLock', 'spinLock', 'mutex', 'read', 'write
     ).acquire()
     await server.send('SET', 'a', 'cached')
     await lease.release()
-    await expectBlessed(/^$/)
+    // A reader's own key ends with its lease.
+    await expectBlessed(/:rwlock_timeout:/)
   },
 )
 
