@@ -24,6 +24,7 @@ function* commandLines(command: Command, path: readonly string[], address: strin
     [`--unknown=${address}`],
     [`-n${address}`],
     [`${address}0`, address, `${address}1`],
+    [address.slice(0, address.indexOf(SECRET)), address],
   ])
     yield [...line, ...extra]
   for (const { long = '', short } of command.options) {

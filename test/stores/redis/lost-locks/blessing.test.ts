@@ -31,7 +31,7 @@ async function start(...config: string[]) {
     for (const key of keys)
       expect(String(await server.send('BLESS', 'GET', key)), key).toBe(pattern.test(key) ? 'NO-EVICT' : '')
   }
-  return { server, open, stats, expectBlessed }
+  return { server, hasBless, open, stats, expectBlessed }
 }
 
 const HELD = /^a(:\d)?$|:rwlock_timeout:|^\{a\}:timeout$/
@@ -76,6 +76,19 @@ test.each(['lock', 'fencedLock', 'fairLock', 'mutex'] as const)(
     await expectBlessed(HELD)
   },
 )
+
+// Whether a release becomes a hand-off depends on timing, so these run the scripts directly.
+test.each([
+  ['lock', scripts.lockPass.script, ['a', 'tombstone', 'reservation']],
+  ['fencedLock', scripts.fencedPass.script, ['a', 'tombstone', 'token', 'reservation']],
+] as const)('a %s stays blessed through a hand-off', async (kind, script, keys) => {
+  const { server, hasBless, open, expectBlessed } = await start()
+  const { owner } = await (await open())[kind]('a').acquire()
+  const { source } = hasBless ? withBlessing(script) : script
+  await server.send('EVAL', source, keys.length, ...keys, owner, 'next', 60_000, 0, 'clock')
+  expect(await server.send('HKEYS', 'a')).toEqual(['next'])
+  await expectBlessed(HELD)
+})
 
 test('a lock stays blessed when a new instance adopts it', async () => {
   const { open, expectBlessed } = await start()

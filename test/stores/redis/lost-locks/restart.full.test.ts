@@ -324,7 +324,7 @@ test.each<[string, (url: string) => Promise<Holdfast>]>([
 )
 
 test(
-  'a connect() that follows a failed one also observes the pause',
+  'a connect() that follows a failed one also observes the pause, but the next one does not',
   async () => {
     const server = stoppedLast(await startRedis())
     const url = `redis://127.0.0.1:${server.port}`
@@ -340,6 +340,9 @@ test(
     await untilGranted(server, 'a')
     await untilSettled(clock, call)
     await expect(call).rejects.toThrow(/has just restarted/)
+    await using later = await connect(url, { clock, identity: false })
+    // The clock stands still, so a pause would never end.
+    expect(await later.lock('b').using(() => 'ran')).toBe('ran')
   },
   TIMEOUT_MS,
 )

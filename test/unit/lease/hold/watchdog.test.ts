@@ -48,6 +48,23 @@ it('forceRelease() tells the holder even if its own outcome is unknown', async (
   expect(lease.signal.reason).toMatchObject({ reason: 'stolen' })
 })
 
+it.each([
+  [5_000, /the key was removed/],
+  [15_000, /the server has restarted/],
+])(
+  'a loss names a restart only if no renewal has succeeded since (restart after %i ms)',
+  async (ms, message) => {
+    const { clock, lock, engine, store } = runtimeFixture()
+    const restartedAtMs = clock.now() + ms
+    Object.assign(engine, { hasRestartedSince: (_: string, atMs: number) => restartedAtMs > atMs })
+    const lease = await lock().acquire()
+    await clock.advance(16_000)
+    store.write('x', FREE)
+    await clock.advance(5_000)
+    expect(() => lease.signal.throwIfAborted()).toThrow(message)
+  },
+)
+
 it('a renewal reply processed after the deadline does not revive the lease', async () => {
   const fixture = runtimeFixture({ lockWatchdogTimeout: 3_000 })
   const answer = withholdReplies(fixture, 'lock.renew')
