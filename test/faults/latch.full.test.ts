@@ -61,6 +61,7 @@ test('fault 92: wait() resolves if the latch reaches zero while the subscriber i
 
 test.for([
   { event: 'the server loses its data', command: ['FLUSHALL'], acl: '+@all', outcome: 'LatchExpiredError' },
+  { event: 'the server loses its data', command: ['FLUSHALL'], acl: '-info', outcome: 'open' },
   { event: 'Redisson finishes it unheard', command: ['DEL', NAME], acl: '+@all', outcome: 'open' },
   { event: 'Redisson finishes it unheard', command: ['DEL', NAME], acl: '-hset', outcome: 'open' },
   { event: 'Redisson finishes it unheard', command: ['DEL', NAME], acl: '-@write', outcome: 'open' },

@@ -12,10 +12,3 @@ local function bless(key, action)
     redis.pcall('bless', action or 'set', key, 'no-evict')
   end
 end
-
--- A SET by the application keeps the lock's blessing, but not its TTL.
-local function unblessIfOverwritten(lock)
-  if isBlessing and redis.pcall('pttl', lock) == -1 then
-    bless(lock, 'clear')
-  end
-end

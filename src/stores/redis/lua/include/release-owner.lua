@@ -1,6 +1,6 @@
 -- Removes an owner from a lock's hash. If keepMs > 0, the lock stays held for that long (the remainder of a minimum
 -- hold). Returns two flags, each 1 or 0: whether the owner was found, and whether this call released it.
--- Include bless and has-data first.
+-- Include unbless and has-data first.
 local function releaseOwner(lock, owner, keepMs)
   unblessIfOverwritten(lock)
   if keepMs > 0 and hasData(lock) then

@@ -5,6 +5,7 @@
 -- ARGV: ttlMs:integer, owners:string...
 -- RETURNS: results:integer...
 -- INCLUDE: bless
+-- INCLUDE: unbless
 local ttlMs = tonumber(ARGV[1])
 local results = {}
 for i, mutex in ipairs(KEYS) do

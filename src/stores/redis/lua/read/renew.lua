@@ -5,6 +5,7 @@
 -- ARGV: ttlMs:integer, owners:string...
 -- RETURNS: results:integer...
 -- INCLUDE: bless
+-- INCLUDE: unbless
 -- INCLUDE: owners
 -- INCLUDE: read-write/readers
 local ttlMs = tonumber(ARGV[1])
