@@ -95,8 +95,8 @@ test.for([
 
 test('releasing a read lock takes fewer than 15 commands when 200 other readers have shorter leases', async () => {
   await fill(0)
-  for (let i = 0; i < 200; i++) await enter(i, 21_000)
-  await enter(9_999, 30_000)
+  for (let i = 0; i < 200; i++) await enter(i, 2_100_000)
+  await enter(9_999, 3_000_000)
   expect(await leave(9_999)).toBeLessThan(15)
 })
 
