@@ -19,7 +19,7 @@ const MAX_ENOUGH_ATTEMPTS = 16
 
 /** What the attempts that got a queue stuck have shown. */
 interface Episode {
-  /** When it has lasted for a whole limit. Before that, it may be the backlog of a stall, which can nearly all be served. */
+  /** Usually when it has lasted for a whole limit. Before that, it may be the backlog of a stall, which can nearly all be served. */
   readonly lastingFromMs: number
   endsAtMs: number
   /** The age at which the callers give up. */
@@ -75,13 +75,16 @@ export class Overload<C extends Call> {
   }
 
   /** Records an attempt that got no reply. It was wasted if its caller has given up. */
-  recordFailure({ wholeCall }: C, startedAtMs: number): void {
+  recordFailure(call: C, startedAtMs: number): void {
+    const { wholeCall } = call
     const { fired, overdue, reason, waitedMs, options } = wholeCall
     if (!fired && !overdue) return
     this.#wastedCount += !fired || isTimeout(reason) ? 1 : WEIGHT_OF_OTHER_ABORTS
     if (!this.#isStuck) return
     const nowMs = this.#clock.now()
-    const episode = (this.#episode = this.#current ?? newEpisode(nowMs + waitedMs))
+    // A multi-lock may need several attempts, so a short time is never enough.
+    const episode = (this.#episode =
+      this.#current ?? newEpisode(wholeCall === call ? nowMs + waitedMs : nowMs))
     // Attempts that were in flight together count as one.
     if (startedAtMs < episode.raisedAtMs) return
     // A first attempt can outlast a very short `waitTime`.

@@ -1,7 +1,9 @@
 import type { Clock } from '../../util/clock.ts'
 
-/** How long the process yields to reservations once it is refused, and the time between two open turns. */
+/** How long the process yields to reservations once it is refused. */
 const YIELD_MS = 250
+/** How often it counts its rivals, and leaves them a turn. */
+const COUNT_INTERVAL_MS = 150
 /** An open turn lasts for this many attempts, but at least for the time that follows. */
 const OPEN_TURN_ATTEMPTS = 3
 const MIN_OPEN_TURN_MS = 50
@@ -43,7 +45,7 @@ export class Yielding {
   recordGrant(startedAtMs: number): void {
     const { clock, overload, countRivals } = this.#config
     this.#refusedSinceMs = undefined
-    if (!overload.isActive || clock.now() - this.#countedAtMs < YIELD_MS) return
+    if (!overload.isActive || clock.now() - this.#countedAtMs < COUNT_INTERVAL_MS) return
     this.#countedAtMs = clock.now()
     const turnMs = Math.max(OPEN_TURN_ATTEMPTS * (clock.now() - startedAtMs), MIN_OPEN_TURN_MS)
     void countRivals().then((rivals = 0) => (this.#openTurnMs = rivals > 0 ? turnMs : 0))

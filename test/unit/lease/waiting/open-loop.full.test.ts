@@ -191,9 +191,12 @@ test('a semaphore serves the calls with a shorter signal among a flood with a wa
   expect(granted).toHaveLength(count)
 })
 
-test('an overloaded semaphore takes some of its own permits back without waiting for the notification', async () => {
-  expect((await shareOfCapacity(onePermit, 1, waitTime())).share).toBeGreaterThan(1.15)
-})
+test.each(Object.entries({ lock, onePermit }))(
+  'an overloaded %s takes some turns back without waiting for the notification',
+  async (_, make) => {
+    expect((await shareOfCapacity(make, 1, waitTime())).share).toBeGreaterThan(1.15)
+  },
+)
 
 describe.each(Object.entries({ lock, onePermit }))('beside a flood of calls for a %s', (_, make) => {
   const shutdown = new AbortController()
