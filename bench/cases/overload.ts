@@ -41,7 +41,8 @@ function planArrivals({ places, factor, hasSignal }: Load, endMs: number): reado
 /** Returns the reports of the slow holder and of the overloaded process. */
 async function play({ server }: BenchContext, contender: Contender, plans: readonly (readonly Call[])[]) {
   await server.send('FLUSHALL')
-  using proxy = await startProxy({ port: server.port })
+  // Only an opaque proxy delays pub/sub messages too.
+  using proxy = await startProxy({ port: server.port, opaque: true })
   proxy.delayRequests(ROUND_TRIP_MS / 2)
   proxy.delayReplies(ROUND_TRIP_MS / 2)
   await using workers = new Workers(2, ['--no-warnings'])
