@@ -13,10 +13,14 @@ export const REPLAY_OPTIONS = {
 }
 /** A reply starts with the id of its request, a zxid and an error code. */
 const OFFSET = { zxid: 4, error: 12, body: 16 }
-/** In a message in hexadecimal, these match a node's two times in the simulation's year, zxids and session ids. */
-const TIMES = /(000003bb.{8}){2}/g
+/** In a message in hexadecimal, these match zxids and session ids. */
 const ZXIDS = withUpperHalfOf(FIRST_ZXID)
 const SESSION_IDS = withUpperHalfOf(FIRST_SESSION_ID)
+/**
+ * Matches a node's two times in the simulation's year. They follow a zxid. Without that condition, the match would
+ * start inside the zxid of a run's 955th transaction, whose lower half is also 0x3bb.
+ */
+const TIMES = new RegExp(`(?<=${ZXIDS.source})(000003bb.{8}){2}`, 'g')
 
 function toHex(value: bigint): string {
   return value.toString(16).padStart(16, '0')
