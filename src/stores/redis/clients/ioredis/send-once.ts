@@ -10,7 +10,7 @@ const CLOSE_EVENTS = ['close']
  * connection closes.
  */
 export function sendOnce(client: IoredisClient, [name = '', ...args]: readonly string[]): Promise<unknown> {
-  const command = buildCommand(client, name, args)
+  const command = buildCommand(client, [name, ...args])
   if (command === undefined) return client.call(name, ...args)
   return new Promise((resolve, reject) => {
     const stopListening = onClientEvents(client, CLOSE_EVENTS, () => {
