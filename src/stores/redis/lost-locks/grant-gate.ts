@@ -61,7 +61,10 @@ export class GrantGate {
     if (!isLost || name === undefined) return reply
     // Even a current reading can precede the restart, if the client has reconnected without any sign.
     if (this.#state.current(name, this.#clock.now())?.refusal === undefined)
-      await waitAtMost(MAX_EXPLANATION_MS, this.#state.read(name), { clock: this.#clock, keepAlive: false })
+      await waitAtMost(MAX_EXPLANATION_MS, this.#state.readAnew(name), {
+        clock: this.#clock,
+        keepAlive: false,
+      })
     return reply
   }
 

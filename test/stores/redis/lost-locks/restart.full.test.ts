@@ -6,6 +6,7 @@ import {
   connect,
   createHoldfast,
   ManualClock,
+  type Clock,
   type Holdfast,
   type HoldfastOptions,
   type WakeupEvent,
@@ -13,6 +14,7 @@ import {
 import { Redis } from 'ioredis'
 import { expect, onTestFinished, test } from 'vitest'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.ts'
+import { systemClock } from '../../../../src/util/clock.ts'
 import { CLIENTS, type ClientKind } from '../../../contract/clients.ts'
 import type { Endpoint } from '../../../contract/topologies.ts'
 import { markHandled, untilSettled } from '../../../faults/support/helpers.ts'
@@ -352,14 +354,48 @@ const RESTART_LOSS = {
   message: expect.stringMatching(/the server has restarted/) as unknown,
 }
 
+/** A loss waits only briefly for INFO. In a pool that follows the renewal, so a busy machine must not cut the wait short. */
+const SLOW_TIMERS: Clock = {
+  ...systemClock,
+  setTimer: (callback, delayMs, keepAlive) =>
+    systemClock.setTimer(callback, delayMs + Math.min(30 * delayMs, 3_000), keepAlive),
+}
+
+test(
+  'a loss names the restart although an earlier INFO is stuck on another connection of the pool',
+  async () => {
+    const [old, next] = [stoppedLast(await startRedis()), stoppedLast(await startRedis())]
+    using proxy = await startProxy({ port: old.port })
+    const endpoint = { kind: 'server', port: proxy.port } as const
+    const holdfast = await join(CLIENTS['node-redis 6 pool'], endpoint, {
+      commandTimeout: 30_000,
+      clock: SLOW_TIMERS,
+    })
+    const { signal } = await holdfast.lock('a').acquire()
+    // The first INFO tries the command on a connection of its own.
+    let infoCount = 0
+    const stuck = proxy.holdRequests(({ name }) => name === 'INFO' && ++infoCount === 2)
+    const renewal = proxy.holdRequests(({ name }) => name === 'EVALSHA')
+    proxy.retarget(next.port)
+    proxy.cutAll()
+    await stuck.caught()
+    renewal.release()
+    await once(signal, 'abort')
+    expect(signal.reason).toMatchObject(RESTART_LOSS)
+    stuck.release()
+  },
+  TIMEOUT_MS,
+)
+
 test(
   'with every client, a lease that a restart has ended says so',
   async () => {
     const server = stoppedLast(await startRedis())
     const losses: Promise<unknown>[] = []
     for (const kind of ALL) {
-      const lock = (await join(kind, { kind: 'server', port: server.port })).lock(kind.name)
-      const { signal } = await lock.acquire()
+      const options = WITHOUT_POOLS.includes(kind) ? {} : { clock: SLOW_TIMERS }
+      const holdfast = await join(kind, { kind: 'server', port: server.port }, options)
+      const { signal } = await holdfast.lock(kind.name).acquire()
       losses.push(once(signal, 'abort').then((): unknown => signal.reason))
     }
     await shutDown(server).then(() => server.restart())
