@@ -1,12 +1,13 @@
 /** A client that has called `select()` must never be granted a lock in another database than its own. */
 import { once } from 'node:events'
-import { connect, createServer, type AddressInfo } from 'node:net'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { createHoldfast } from '../../../../src/index.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { GLIDE_TIMEOUTS, GlideClient } from '../../../support/glide.ts'
+import { startProxy } from '../../../support/proxy.ts'
 import { startRedis, type RedisServer } from '../../../support/server.ts'
 
 const HOST = '127.0.0.1'
@@ -87,21 +88,48 @@ test.each(['', 'app:'])(
   },
 )
 
-test('a proxy that rejects CLIENT INFO without an error code does not stop grants', async () => {
+/** Starts a proxy that calls `onClientInfo` instead of passing that command on, and resolves to its port. */
+async function startProxyWithout(onClientInfo: (socket: Socket) => void): Promise<number> {
   const proxy = createServer((socket) => {
     const upstream = connect(primary.port, HOST).on('error', () => socket.destroy())
     upstream.pipe(socket).on('error', () => undefined)
     socket.on('close', () => upstream.destroy())
     socket.on('data', (chunk) => {
-      if (chunk.includes('CLIENT\r\n$4\r\nINFO')) socket.write("-unsupported command 'CLIENT'\r\n")
+      if (chunk.includes('CLIENT\r\n$4\r\nINFO')) onClientInfo(socket)
       else upstream.write(chunk)
     })
   })
   await once(proxy.listen(0, HOST), 'listening')
   onTestFinished(() => void proxy.close())
-  const { port } = proxy.address() as AddressInfo
-  const client = await createClient({ socket: { host: HOST, port }, database: 3 }).connect()
+  return (proxy.address() as AddressInfo).port
+}
+
+test.each<[string, (socket: Socket) => void]>([
+  [
+    'rejects CLIENT INFO without an error code',
+    (socket) => socket.write("-unsupported command 'CLIENT'\r\n"),
+  ],
+  ['hangs up at CLIENT INFO', (socket) => socket.destroy()],
+])('a proxy that %s does not stop grants', async (_, onClientInfo) => {
+  const socket = { host: HOST, port: await startProxyWithout(onClientInfo) }
+  const client = await createClient({ socket, database: 3, disableClientInfo: true }).connect()
   onTestFinished(() => client.destroy())
   await using holdfast = createHoldfast(client)
   expect(await holdfast.lock('order').using(WAIT, () => databasesWith('order'))).toEqual([3])
+})
+
+test('a connection that is lost once during the comparison does not end it', async () => {
+  const proxy = await startProxy({ port: primary.port })
+  onTestFinished(() => proxy.close())
+  proxy.dropRequest(({ name }) => name === 'CLIENT')
+  const client = await createClient({
+    url: proxy.url,
+    disableClientInfo: true,
+    maintNotifications: 'disabled',
+  }).connect()
+  onTestFinished(() => client.destroy())
+  await client.select(3)
+  await using holdfast = createHoldfast(client)
+  await expect(holdfast.lock('order').acquire(WAIT)).rejects.toThrow('`database: 3`')
+  expect(proxy.count(({ name }) => name === 'CLIENT')).toBeGreaterThan(2)
 })

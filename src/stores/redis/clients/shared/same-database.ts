@@ -1,27 +1,17 @@
-import { AdapterError, type RawReply, type ServerConnection } from '../adapter.ts'
-import { toAdapterError } from '../errors.ts'
+import type { RawReply, ServerConnection } from '../adapter.ts'
+import { SetupError, toAdapterError } from '../errors.ts'
 import { normalise } from '../replies.ts'
 
-const CLIENT_INFO = ['CLIENT', 'INFO']
+export const CLIENT_INFO: readonly string[] = ['CLIENT', 'INFO']
 
 /** Sends a command, and resolves to its decoded reply. */
 type Send = (command: readonly string[]) => Promise<RawReply>
-
-/** The error for a client that has left the database of its options. */
-export class OtherDatabaseError extends AdapterError {
-  constructor(selected: string, copied: string, option: string) {
-    super(
-      `The client has selected database ${selected}, but Holdfast's extra connections copy its options and so use database ${copied}. Instead of calling select(), create the client with \`${option}: ${selected}\``,
-      { kind: 'refused', outcome: 'not-applied' },
-    )
-  }
-}
 
 /**
  * Compares the databases of a client and of a connection that has copied its options. If they differed, grants would
  * go to one and releases to the other. Passes if the server or its ACL hides the database.
  *
- * @throws OtherDatabaseError, which names `option` as the remedy
+ * @throws SetupError, which names `option` as the remedy
  */
 export async function requireSameDatabase(
   client: Send,
@@ -40,7 +30,10 @@ export async function requireSameDatabase(
     })
   if (copied === undefined) return
   const selected = databaseIn(await client(CLIENT_INFO))
-  if (selected !== undefined && selected !== copied) throw new OtherDatabaseError(selected, copied, option)
+  if (selected !== undefined && selected !== copied)
+    throw new SetupError(
+      `The client has selected database ${selected}, but Holdfast's extra connections copy its options and so use database ${copied}. Instead of calling select(), create the client with \`${option}: ${selected}\``,
+    )
 }
 
 function databaseIn(clientInfo: RawReply): string | undefined {
