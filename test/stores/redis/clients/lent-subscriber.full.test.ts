@@ -1,8 +1,11 @@
 /** A client in the option `subscriber` only lends its settings. */
-import { Redis } from 'ioredis'
+import { once } from 'node:events'
+import { Cluster, Redis } from 'ioredis'
 import { createClient, createCluster } from 'redis'
 import { expect, onTestFinished, test } from 'vitest'
 import { connect } from '../../../../src/index.ts'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.ts'
+import { startCluster } from '../../../support/cluster.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { GLIDE_TIMEOUTS, GlideClient } from '../../../support/glide.ts'
 import { startRedis } from '../../../support/server.ts'
@@ -38,6 +41,28 @@ test.each(Object.entries(LENDERS))(
     await eventually(async () => !/name=lender .*subscribe/.test(await connections()), 'the copy is closed')
   },
 )
+
+test("a cluster client's copies listen on the primary of each lock", async () => {
+  await using cluster = await startCluster({ replicas: 0, noFailover: true })
+  const redisOptions = { connectionName: NAME }
+  const subscriber = new Cluster([{ host: HOST, port: cluster.port }], { redisOptions })
+  onTestFinished(() => subscriber.disconnect())
+  await once(subscriber, 'ready')
+  const url = `redis+cluster://${HOST}:${cluster.port}`
+  await using holder = await connect(url, { subscriber: 'off' })
+  await using holdfast = await connect(url, { subscriber })
+  // Each of these names is on another primary.
+  const names = ['a', 'b', 'c']
+  const held = await Promise.all(names.map((name) => holder.lock(name).acquire()))
+  const waiting = Promise.all(names.map((name) => holdfast.lock(name).using(() => name))).catch(String)
+  for (const name of names) {
+    const primary = await cluster.primaryOf(slotOf(name))
+    const listeners = async () => String(await primary.send('CLIENT', 'LIST', 'TYPE', 'pubsub'))
+    await eventually(async () => (await listeners()).includes(`name=${NAME} `), `a copy listens for ${name}`)
+  }
+  for (const lease of held) await lease.release()
+  expect(await waiting).toEqual(names)
+})
 
 test('instances that have closed leave no listeners of their own on the client', async () => {
   await using server = await startRedis()

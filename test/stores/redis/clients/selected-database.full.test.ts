@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test 
 import { createHoldfast } from '../../../../src/index.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { GLIDE_TIMEOUTS, GlideClient } from '../../../support/glide.ts'
-import { startProxy } from '../../../support/proxy.ts'
+import { startProxy, type Proxy } from '../../../support/proxy.ts'
 import { startRedis, type RedisServer } from '../../../support/server.ts'
 
 const HOST = '127.0.0.1'
@@ -132,4 +132,44 @@ test('a connection that is lost once during the comparison does not end it', asy
   await using holdfast = createHoldfast(client)
   await expect(holdfast.lock('order').acquire(WAIT)).rejects.toThrow('`database: 3`')
   expect(proxy.count(({ name }) => name === 'CLIENT')).toBeGreaterThan(2)
+})
+
+/** Connects through `proxy` with the options of database 0, and selects database 3. */
+async function selectingClient(proxy: Proxy) {
+  const client = createClient({ url: proxy.url }).on('error', () => undefined)
+  await client.connect()
+  onTestFinished(() => client.destroy())
+  await client.select(3)
+  return client
+}
+
+test("the comparison is repeated if the client's own connection is lost too", async () => {
+  using proxy = await startProxy({ port: primary.port })
+  proxy.dropRequest(/^CLIENT INFO/, 2)
+  await using holdfast = createHoldfast(await selectingClient(proxy))
+  await expect(holdfast.lock('order').acquire(WAIT)).rejects.toThrow('`database: 3`')
+})
+
+test('the comparison is repeated if a slow script keeps the server busy', async () => {
+  await primary.send('CONFIG', 'SET', 'lua-time-limit', '1')
+  onTestFinished(async () => {
+    await primary.send('CONFIG', 'SET', 'lua-time-limit', '5000')
+  })
+  using proxy = await startProxy({ port: primary.port })
+  const [request, reply] = [proxy.holdRequests(/^CLIENT INFO/), proxy.holdReplies(/^CLIENT INFO/)]
+  const [other, admin] = [await nodeRedis(0), await nodeRedis(0)]
+  await using holdfast = createHoldfast(await selectingClient(proxy))
+  const outcome = holdfast.lock('order').acquire(WAIT).catch(String)
+  await request.caught()
+  const slowScript = other.eval('while true do end').catch(String)
+  try {
+    await eventually(async () => (await admin.ping().catch(String)).includes('BUSY'), 'the server is busy')
+    request.release()
+    expect(String((await reply.caught())?.bytes)).toMatch(/^-BUSY/)
+  } finally {
+    await admin.scriptKill()
+    await slowScript
+  }
+  reply.release()
+  expect(await outcome).toEqual(expect.stringContaining('`database: 3`'))
 })
