@@ -1,7 +1,7 @@
 /** Tests where Holdfast's own connections go for an address that a server has announced, in INFO or MOVED. */
 import { join } from 'node:path'
 import { Cluster, Redis } from 'ioredis'
-import { createClient, createCluster } from 'redis'
+import { createClient, createCluster, createSentinel } from 'redis'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.ts'
 import { startCluster, type TestCluster } from '../../../support/cluster.ts'
@@ -48,6 +48,19 @@ test('a connection follows the natMap of an ioredis Sentinel client', async () =
 test('a connection follows the nodeAddressMap of a node-redis cluster', async () => {
   const rootNodes = [{ socket: { host, port: cluster.port } }]
   const client = await createCluster({ rootNodes, nodeAddressMap: addressMap() }).connect()
+  onTestFinished(() => client.destroy())
+  expect(await portReachedWith(client)).toBe(mapped.port)
+})
+
+test('a connection follows the nodeAddressMap of a node-redis Sentinel client', async () => {
+  const sentinel = await startRedis({ sentinel: [`sentinel monitor main ${host} ${announced.port} 1`] })
+  onTestFinished(() => sentinel.stop())
+  const sentinelRootNodes = [{ host, port: sentinel.port }]
+  const client = await createSentinel({
+    name: 'main',
+    sentinelRootNodes,
+    nodeAddressMap: addressMap(),
+  }).connect()
   onTestFinished(() => client.destroy())
   expect(await portReachedWith(client)).toBe(mapped.port)
 })

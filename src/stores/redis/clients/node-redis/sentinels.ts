@@ -52,7 +52,7 @@ async function loginFrom(provider: CredentialsProvider): Promise<Login> {
 }
 
 /** The options are private. But `duplicate` passes them to the constructor of `this`, and `Object` returns its argument. */
-function optionsOf(client: NodeRedisSentinel): SentinelOptions | undefined {
+export function optionsOf(client: NodeRedisSentinel): SentinelOptions | undefined {
   try {
     const options = client.duplicate?.call({ _self: client._self }, {})
     return options !== undefined && 'sentinelRootNodes' in options ? (options as SentinelOptions) : undefined
