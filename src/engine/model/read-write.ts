@@ -52,7 +52,9 @@ const WAKE_ALL = { hint: 'all' } as const
  * Waiters poll the lock at least this often. A release that shortens the lock's TTL therefore has to wake
  * them only if the lock will now expire within this interval.
  */
-const POLL_INTERVAL_MS = 5_000
+export const POLL_INTERVAL_MS = 5_000
+/** Stands between the owner and the hold's number in the key of a read hold. */
+export const HOLD_INFIX = ':rwlock_timeout:'
 
 /** Returns the field of the lock's Redis hash that stores this owner's hold count for the write lock. */
 function writerFieldOf(owner: string): string {
@@ -349,7 +351,7 @@ function isReader(state: KeyState, field: string): boolean {
 }
 
 function holdKey(owner: string, i: number): string {
-  return `${owner}:rwlock_timeout:${String(i)}`
+  return `${owner}${HOLD_INFIX}${String(i)}`
 }
 
 /** Returns a reader's hold count, or 0 if its hold has expired. */

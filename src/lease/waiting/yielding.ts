@@ -52,8 +52,9 @@ export class Yielding {
   }
 
   /** Returns true if an attempt may follow the process's own release at once. Every second release is left to the race. */
-  takesReleaseBack(): boolean {
-    this.#tookLastRelease = !this.#tookLastRelease && this.#config.overload.isActive && this.#openTurnMs === 0
+  takesReleaseBack(isCrowded = false): boolean {
+    const isWorthIt = isCrowded || this.#config.overload.isActive
+    this.#tookLastRelease = !this.#tookLastRelease && isWorthIt && this.#openTurnMs === 0
     return this.#tookLastRelease
   }
 

@@ -3,15 +3,15 @@ import { expect, onTestFinished, vi } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.ts'
 import type { PermitsOperation } from '../../../src/engine/operations.ts'
 import type { Holdfast } from '../../../src/index.ts'
-import { BusySemaphores } from '../../../src/stores/sql/rows/busy-semaphores.ts'
+import { Exchanges } from '../../../src/stores/sql/rows/exchanges.ts'
 import { engineOf } from '../../contract/latency-environment.ts'
 import type { Race } from './races.ts'
 
 const HOUR_MS = 3_600_000
 
 /** Until the test ends, every instance acts as if it had just lost a write to another. */
-export function treatSemaphoresAsBusy(): void {
-  const spy = vi.spyOn(BusySemaphores.prototype, 'isBusy').mockReturnValue(true)
+export function treatRowsAsBusy(): void {
+  const spy = vi.spyOn(Exchanges.prototype, 'isBusy').mockReturnValue(true)
   onTestFinished(() => spy.mockRestore())
 }
 
@@ -51,7 +51,7 @@ function race([first, second, ...results]: (typeof PAIRS)[string], isSwapped: bo
       return 'results' in reply ? reply.results[0] : reply.outcome
     }
     await run(observer, take('a'))
-    treatSemaphoresAsBusy()
+    treatRowsAsBusy()
     return {
       slow: () => run(slow, isSwapped ? second : first),
       fast: () => run(fast, isSwapped ? first : second),

@@ -9,6 +9,7 @@ import { startForSuite } from '../../contract/servers.ts'
 import { AdminClient } from '../../contract/sql-environment.ts'
 import { eventually } from '../../support/eventually.ts'
 import { answersSuite } from '../answers.ts'
+import { BUSY_READ_LOCK_RACES } from './busy-read-lock-races.ts'
 import { BUSY_SEMAPHORE_RACES } from './busy-semaphore-races.ts'
 import { openFixture, POSTGRES, type DatabaseProfile } from './fixture.ts'
 import { WAITLIST_RACES } from './waitlist-races.ts'
@@ -156,9 +157,11 @@ export function raceFaults(profile: DatabaseProfile): void {
         ...(profile === POSTGRES ? WAITLIST_RACES : {}),
       }
       declareRaces(races, { racers: () => stage().racers, overtake, sizes: SIZES })
-      // Busy semaphores share no statements.
-      if (profile === POSTGRES)
-        declareRaces(BUSY_SEMAPHORE_RACES, { racers: () => stage().racers, overtake, sizes: [1] })
+      // Exchanges and patches share no statements.
+      declareRaces(
+        { ...BUSY_SEMAPHORE_RACES, ...BUSY_READ_LOCK_RACES },
+        { racers: () => stage().racers, overtake, sizes: [1] },
+      )
     })
   // With one connection, the exchanges have the same order in every trial.
   answersSuite(() => stage().fixture.server, { connections: 1 })

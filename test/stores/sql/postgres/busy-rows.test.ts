@@ -150,7 +150,8 @@ test('repeated conflicts lead to a transaction even if a caller gives up during 
   const calls = Promise.allSettled([
     // This runs alone, so that the others form one group behind it.
     send({ op: 'read.inspect', name }),
-    send(read('patient')),
+    // No exchange serves so long a lease.
+    send(read('patient', 2e12)),
     ...deliveries.map((delivery, i) => engine.execute(read(`quitter ${i}`), delivery)),
   ])
   for (const delivery of deliveries) {

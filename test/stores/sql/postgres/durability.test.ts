@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { newDelivery } from '../../../../src/engine/engine.ts'
 import type { Operation } from '../../../../src/engine/operations.ts'
-import { treatSemaphoresAsBusy } from '../../../faults/databases/busy-semaphore-races.ts'
+import { treatRowsAsBusy } from '../../../faults/databases/busy-semaphore-races.ts'
 import { POSTGRES, openFixture } from '../../../faults/databases/fixture.ts'
 import { CALLS, FORGETFUL_OPS } from '../../../support/calls.ts'
 import { eventually } from '../../../support/eventually.ts'
@@ -70,7 +70,7 @@ test('every statement that grants or extends a lease commits synchronously', asy
 
   const permits = holdfast.permitSemaphore('leased', { permits: 2 })
   await expectDurable('a first permit', () => permits.acquire())
-  treatSemaphoresAsBusy()
+  treatRowsAsBusy()
   await expectDurable('a permit of a busy semaphore', () => permits.acquire())
 })
 
@@ -112,7 +112,7 @@ test('a busy semaphore waits for the disk unless it only takes back short leases
     return (await fixture.query('SELECT setting FROM commits')).flat()
   }
   await commitsOf(acquire('a,b,c', 30_000), acquire('long', 600_000))
-  treatSemaphoresAsBusy()
+  treatRowsAsBusy()
   expect(await commitsOf(release('a'))).toEqual(['off'])
   expect(await commitsOf(release('b'), acquire('next', 30_000))).toEqual(['on'])
   expect(await commitsOf(release('c'), release('long'))).toEqual(['on'])

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import type { WakeNotification } from '../../../../src/engine/engine.ts'
 import { channelOf } from '../../../../src/stores/sql/dialects/names.ts'
 import { untilQueueSleeps } from '../../../contract/events.ts'
-import { treatSemaphoresAsBusy } from '../../../faults/databases/busy-semaphore-races.ts'
+import { treatRowsAsBusy } from '../../../faults/databases/busy-semaphore-races.ts'
 import { recordEvents } from '../../../faults/databases/events.ts'
 import { openFixture, POSTGRES, type DatabaseFixture } from '../../../faults/databases/fixture.ts'
 import type { HeldStatement } from '../../../support/databases/tcp-proxy.ts'
@@ -55,7 +55,7 @@ test("a release succeeds even if PostgreSQL's notification queue is full", async
     several.multiLock([several.lock('full 1'), several.lock('full 2')]),
     open().permitSemaphore('full permits', { permits: 1 }),
   ]
-  treatSemaphoresAsBusy()
+  treatRowsAsBusy()
   for (const lock of locks) {
     const lease = await lock.acquire()
     await fixture.query("UPDATE holdfast_locks SET wait_ms = 2 * until_ms WHERE name LIKE 'full%'")

@@ -126,3 +126,27 @@ test.each([
     expect(lose()?.endsWithPoll).toBe(isPolled)
   },
 )
+
+test.each([
+  [13, 2, true, 60],
+  [12, 2, true, 0],
+  [13, 2, false, 0],
+])(
+  'without a count, after %i releases and %i grants in a second, an instance that holds permits (%s) rests for up to %i ms',
+  async (releases, grants, isHolding, limitMs) => {
+    vi.spyOn(Math, 'random').mockReturnValue(1)
+    const clock = new ManualClock()
+    const crowd = new Crowd(clock, undefined)
+    const restMs = () =>
+      (crowd.recordLostRace(clock.now() - ROUND_TRIP_MS, [])?.untilMs ?? clock.now()) - clock.now()
+    expect(restMs()).toBe(0)
+    for (let i = 0; i < releases; i++) crowd.recordRelease()
+    for (let i = 0; i < grants; i++)
+      crowd.recordGrant({ onceEnded: (end) => (isHolding ? undefined : end()) })
+    await clock.advance(1_000)
+    expect(restMs()).toBe(limitMs)
+    // The next second has no releases.
+    await clock.advance(1_000)
+    expect(restMs()).toBe(0)
+  },
+)
