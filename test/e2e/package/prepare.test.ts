@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
 import { root } from './consumer.ts'
+import { run } from './run.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-prepare-'))
 afterAll(() => {
@@ -15,22 +16,29 @@ cpSync(join(root, 'tools/build/prepare.mjs'), join(folder, 'tools/build/prepare.
 function prepare(env: NodeJS.ProcessEnv, checkout = folder): SpawnSyncReturns<string> {
   return spawnSync(process.execPath, [join(checkout, 'tools/build/prepare.mjs')], {
     encoding: 'utf8',
-    env: { ...process.env, npm_package_resolved: undefined, ...env },
+    env: { ...process.env, npm_lifecycle_event: 'postprepare', ...env },
   })
 }
 
 test.each([
   ['succeeds after an install', {}, 0],
-  ['fails before packing', { npm_package_resolved: 'a folder' }, 1],
+  ['fails before packing', { npm_lifecycle_event: 'prepack' }, 1],
 ])('the prepare script reports a missing compiler and %s', (_, env, status) => {
   const ended = prepare(env)
   expect(ended.stderr).toMatch(/^holdfast: not built, .*npm ci --include=dev\n$/)
   expect(ended.status).toBe(status)
 })
 
+test('npm refuses to pack a checkout that cannot be built', () => {
+  cpSync(join(root, 'package.json'), join(folder, 'package.json'))
+  const { status, stderr } = run('npm', ['pack', '--dry-run'], folder)
+  expect(stderr).toContain('holdfast: not built')
+  expect(status).toBe(1)
+})
+
 test('the prepare script needs no compiler if dist/ exists', () => {
   mkdirSync(join(folder, 'dist'))
-  expect(prepare({ npm_package_resolved: 'a folder' })).toMatchObject({ status: 0, stderr: '' })
+  expect(prepare({ npm_lifecycle_event: 'prepack' })).toMatchObject({ status: 0, stderr: '' })
 })
 
 describe('with a compiler, the prepare script', () => {
