@@ -7,9 +7,9 @@ import { PreparedBackend } from '../../engine/backend.ts'
  * Creates the backend of an in-process store. Backends with the same name share a store; an empty name gives a private
  * one.
  */
-export function memoryBackend(name: string, clock: Clock | undefined): PreparedBackend {
+export function memoryBackend(name: string, clock: Clock | undefined, keyPrefix?: string): PreparedBackend {
   return new PreparedBackend(() => ({
-    engine: new MemoryEngine(name === '' ? new MemoryStore(clock) : sharedStore(name, clock)),
+    engine: new MemoryEngine(name === '' ? new MemoryStore(clock) : sharedStore(name, clock), keyPrefix),
     userSupplied: false,
     close: () => Promise.resolve(),
   }))

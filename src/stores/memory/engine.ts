@@ -35,12 +35,13 @@ type Handler<O extends Operation> = (operation: O, store: MemoryStore) => ReplyO
  */
 export class MemoryEngine implements Engine {
   readonly name = 'memory'
-  readonly keyPrefix = ''
+  readonly keyPrefix: string
   readonly traits: StoreTraits = {}
   readonly #store: MemoryStore
   readonly #detachFromStore: () => void
 
-  constructor(store: MemoryStore) {
+  constructor(store: MemoryStore, keyPrefix = '') {
+    this.keyPrefix = keyPrefix
     this.#store = store
     this.#detachFromStore = store.open()
   }
