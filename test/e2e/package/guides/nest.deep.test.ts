@@ -36,7 +36,8 @@ const SERVICE_MAIN = paste(
 
 const ROOT_MODULE = replaceIn(readPage(GUIDE).block('// src/app.module.ts'), [
   ['@Module(', "import { ormModule, TestController } from './test.js'\n$&"],
-  ['imports: [', '$&ormModule, '],
+  // Imported last, the ORM disconnects before any hook but the root module's.
+  ['ScheduleModule.forRoot()', '$&, ormModule'],
   ['controllers: [', '$&TestController, '],
 ])
 
@@ -63,8 +64,9 @@ const OWN_FILES = {
         console.log('job begins')
         await mayFinish
         await new Promise((resolve) => setTimeout(resolve, 500)) // a service that does not wait closes meanwhile
+        const wasConnected = await this.orm.isConnected() // a query would connect again
         await this.holdfast.lock('lock:user:3').using({ signal }, () => this.orm.em.fork().execute('SELECT 1'))
-        console.log('connected:', await this.orm.isConnected())
+        console.log('connected:', wasConnected && await this.orm.isConnected())
       }
     }`,
   'src/short.ts': SHORT_MAIN,
