@@ -64,6 +64,12 @@ groups:
 
       # A process holds something all the time, the holds that it ends explain less than half of that time, and callers wait.
       # Waiters may have another type than the holder, as a writer behind a reader does.
+      # The rule misses a stuck lock in these cases:
+      # - The process also holds other locks with the same type and name label for at least half of the time. To tell them
+      #   apart, return more specific labels from the function "names" of observeLocks.
+      # - The holder exports no metrics, as with a Java process.
+      # - The holder has another job or name label than its waiters.
+      # - Nobody waits for the lock, because its callers only try once.
       - alert: HoldfastLockStuck
         expr: >-
           (
@@ -81,7 +87,11 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.job }} ({{ $labels.instance }}) does not release a {{ $labels.holdfast_lock_type }} {{ $labels.holdfast_lock_name }}'
-          description: Callers are waiting or timing out. The holder is shown by "holdfast ls".
+          description: >-
+            Callers are waiting or timing out. The holder is shown by "holdfast ls".
+            This alert also fires for a lock that is held for long on purpose, as by a job or a watch. Without the option
+            "names" of observeLocks, it does so even if the callers wait for a different lock. Set that option, and exclude
+            such locks in the rule's first selector.
 
       # Candidates are remembered for an hour, so that the alert also fires when all of them are gone.
       - alert: HoldfastNoLeader
@@ -115,6 +125,8 @@ groups:
 
       # 26 hours fit daily jobs. Successes are remembered for a week, so that the alert survives restarts.
       # The gauge is 0 for a job that has never succeeded, and -1 for one that was reset.
+      # Without a success, the 26 hours count from the first call of once() in the metrics. The rule therefore misses a job
+      # whose processes all crash before they export that call.
       - alert: HoldfastJobMissed
         expr: >-
           time() - (max by (job, holdfast_lock_name) (
@@ -129,4 +141,8 @@ groups:
           severity: critical
         annotations:
           summary: 'A scheduled job of {{ $labels.job }} is overdue: {{ $labels.holdfast_lock_name }}'
-          description: Its last success, if any, is shown by "holdfast jobs".
+          description: >-
+            Its last success, if any, is shown by "holdfast jobs".
+            If you have removed the job, call resetJob in each process that has called once() for it.
+            "holdfast jobs --reset" does not clear their metrics. After that command, silence this alert until a week
+            after those processes have restarted, because the rule remembers a success for a week.
