@@ -87,7 +87,12 @@ export async function listJobs(
   return (await Promise.all(mapLimited(names.sort(), fetchListed))).filter((job) => job !== undefined)
 }
 
-/** Deletes a job's records. Resolves to whether it had a tick. */
+/**
+ * Deletes a job's records. Resolves to whether it had a tick.
+ *
+ * That takes several steps. Meanwhile `jobs()` can show the outcome `unknown`, and two resets can both resolve to true.
+ * A run that starts between the steps can keep its tick but lose its record.
+ */
 export async function resetJob(runtime: CallRuntime, job: Target): Promise<boolean> {
   if (runtime.closed) throw new ClosedError(job.displayName)
   const store = new JobStore(runtime, job)
