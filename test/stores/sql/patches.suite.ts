@@ -14,6 +14,7 @@ import { RowRequest } from '../../../src/stores/sql/rows/request.ts'
 import { SendTracker } from '../../../src/stores/sql/rows/send-tracker.ts'
 import { RowStatements } from '../../../src/stores/sql/rows/statements.ts'
 import type { RowOperation } from '../../../src/stores/sql/rows/treatments.ts'
+import { systemClock } from '../../../src/util/clock.ts'
 import { startForSuite } from '../../contract/servers.ts'
 import { POOLS } from '../../contract/sql-contracts.ts'
 import { AdminClient } from '../../contract/sql-environment.ts'
@@ -129,7 +130,9 @@ export function patchesSuite(profile: DatabaseProfile): void {
         )
         expect([stored.version, liveDoc(stored)]).toEqual([patch.version, liveDoc(expected)])
         const latestMs =
-          found === read ? expected.untilMs : Math.max(expected.untilMs, found.untilMs, NOW_MS + 30_000)
+          found === read
+            ? expected.untilMs
+            : Math.max(expected.untilMs, Math.min(found.untilMs, NOW_MS + 30_000))
         expect(stored.untilMs).toBeGreaterThanOrEqual(expected.untilMs)
         expect(stored.untilMs).toBeLessThanOrEqual(expected.doc === '' && stored.doc === '' ? 0 : latestMs)
         const goneMs = await fixture().queryNumber(
@@ -163,6 +166,31 @@ export function patchesSuite(profile: DatabaseProfile): void {
     const operations = [{ op: 'permits.count', name } as const, take('a'), take('b')]
     const replies = await Promise.all(operations.map((operation) => engine.execute(operation, newDelivery())))
     expect(replies.slice(1)).toMatchObject([{ outcome: 'granted' }, { outcome: 'granted' }])
+  })
+
+  test('a release soon after a patch needs no read, and still tells if its lease was taken away', async () => {
+    const [{ engine }, other] = [fixture().engine(), fixture().engine().engine]
+    const name = 'presumed'
+    const read = (id: string) =>
+      ({ op: 'read.acquire', name, owner: id, writer: '', count: 1, leaseMs: 30_000 }) as const
+    const release = (id: string) =>
+      engine.execute({ op: 'read.release', name, owner: id, keepMs: 0, tombstoneMs: 0 }, newDelivery())
+    await other.execute(read('stays'), newDelivery())
+    treatRowsAsBusy()
+    // The presumed row does not age, however slow the machine is.
+    const now = vi.spyOn(systemClock, 'now').mockReturnValue(systemClock.now())
+    const reads = vi.spyOn(RowStatements.prototype, 'read')
+    onTestFinished(() => [now, reads].forEach((spy) => spy.mockRestore()))
+    for (const id of ['a', 'b']) await engine.execute(read(id), newDelivery())
+    await other.execute({ op: 'read.force', name, owners: ['b'] }, newDelivery())
+    reads.mockClear()
+    expect(await release('a')).toEqual({ outcome: 'released' })
+    expect(reads).not.toHaveBeenCalled()
+    expect(await release('b')).toMatchObject({ outcome: 'taken' })
+    await other.execute(read('late'), newDelivery())
+    await engine.execute(read('c'), newDelivery())
+    await other.execute(read('unseen'), newDelivery())
+    expect(await release('unseen')).toEqual({ outcome: 'released' })
   })
 
   test(

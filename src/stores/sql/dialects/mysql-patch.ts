@@ -25,6 +25,8 @@ interface SemaphorePatch extends CommonPatch {
 interface ReadLockPatch extends CommonPatch {
   readonly family: 'read-write'
   readonly readers: ListEdit
+  /** The end of the longest new lease, or 0. */
+  readonly newEndMs: number
   /** The version that was read and the time of that read, and the lock's new expiry if the row is unchanged. */
   readonly decided: { readonly version: number; readonly nowMs: number; readonly untilMs: number }
 }
@@ -78,7 +80,7 @@ function semaphoreClauses({ others, leases, minCount }: SemaphorePatch): Clauses
 }
 
 /** If other readers have come or gone, the expiry is not shortened, because that would mean parsing all their leases. */
-function readLockClauses({ others, leases, readers, decided }: ReadLockPatch): Clauses {
+function readLockClauses({ others, leases, readers, newEndMs, decided }: ReadLockPatch): Clauses {
   const ifFree = (edit: ListEdit, then: string, otherwise: string): string =>
     edit.added.length > 0 ? otherwise : `IF(LENGTH(${entries('h', edit)}) = 0, ${then}, ${otherwise})`
   const doc = (rest: string, readersEdit: ListEdit, edit: ListEdit): string =>
@@ -88,11 +90,11 @@ function readLockClauses({ others, leases, readers, decided }: ReadLockPatch): C
       `CONCAT(${field('{"r":', entries('r', readersEdit))}, ${literal(rest && `,${rest}`)},
         ${field(',"h":', entries('h', edit))}, ${literal('}')})`,
     )
-  const [nowMs, untilMs] = [literal(decided.nowMs), literal(decided.untilMs)]
-  const heldUntilMs = `IF(version = ${literal(decided.version)}, ${untilMs}, GREATEST(until_ms, ${untilMs}))`
+  const [nowMs, untilMs, endMs] = [literal(decided.nowMs), literal(decided.untilMs), literal(newEndMs)]
+  const heldUntilMs = `IF(version = ${literal(decided.version)}, ${untilMs}, GREATEST(until_ms, ${endMs}))`
   return {
     set: `until_ms = ${ifFree(leases, '0', heldUntilMs)},
-      gone_ms = ${ifFree(leases, others.after === '' ? nowMs : 'gone_ms', `GREATEST(gone_ms, ${untilMs})`)},
+      gone_ms = ${ifFree(leases, others.after === '' ? nowMs : 'gone_ms', `GREATEST(gone_ms, ${endMs})`)},
       doc = ${doc(others.after, readers, leases)}`,
     conditions: [`doc = ${doc(others.before, NO_EDIT, NO_EDIT)}`],
   }

@@ -60,7 +60,15 @@ export function patchOf({ nowMs, results, outcomes }: Decision, snapshot: RowsSn
     leaving,
     newIds.map((id) => [id, 1]),
   )
-  return { ...common, family, readers, decided: { version: row.version, nowMs, untilMs: columns.untilMs } }
+  const newEnds = next.leases.filter((entry) => leases.added.includes(JSON.stringify(entry)))
+  const newEndMs = Math.ceil(Math.max(0, ...newEnds.map(([, endMs]) => endMs)))
+  return {
+    ...common,
+    family,
+    readers,
+    newEndMs,
+    decided: { version: row.version, nowMs, untilMs: columns.untilMs },
+  }
 }
 
 /** Whether the row has a counter that neither expires nor could overflow, and whose total and its record stay the same. */
