@@ -129,12 +129,11 @@ export function patchesSuite(profile: DatabaseProfile): void {
           writes.map(({ reply }) => ({ outcome: Reflect.get(reply, 'outcome') as string })),
         )
         expect([stored.version, liveDoc(stored)]).toEqual([patch.version, liveDoc(expected)])
-        const latestMs =
-          found === read
-            ? expected.untilMs
-            : Math.max(expected.untilMs, Math.min(found.untilMs, NOW_MS + 30_000))
-        expect(stored.untilMs).toBeGreaterThanOrEqual(expected.untilMs)
-        expect(stored.untilMs).toBeLessThanOrEqual(expected.doc === '' && stored.doc === '' ? 0 : latestMs)
+        expect(decode(stored).expiresAtMs).toBe(decode(expected).expiresAtMs)
+        // The latest release goes by the column alone.
+        expect(stored.untilMs).toBeLessThanOrEqual(
+          stored.doc === '' ? 0 : Math.max(expected.untilMs, NOW_MS + 30_000),
+        )
         const goneMs = await fixture().queryNumber(
           `SELECT gone_ms FROM holdfast_locks ${fixture().where(NAME)}`,
         )

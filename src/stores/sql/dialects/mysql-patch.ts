@@ -27,8 +27,8 @@ interface ReadLockPatch extends CommonPatch {
   readonly readers: ListEdit
   /** The end of the longest new lease, or 0. */
   readonly newEndMs: number
-  /** The version that was read and the time of that read, and the lock's new expiry if the row is unchanged. */
-  readonly decided: { readonly version: number; readonly nowMs: number; readonly untilMs: number }
+  /** The database's time at the last read. */
+  readonly nowMs: number
 }
 
 /** A change to a row that stays right whichever other holders have come or gone since the row was read. */
@@ -79,8 +79,8 @@ function semaphoreClauses({ others, leases, minCount }: SemaphorePatch): Clauses
   }
 }
 
-/** If other readers have come or gone, the expiry is not shortened, because that would mean parsing all their leases. */
-function readLockClauses({ others, leases, readers, newEndMs, decided }: ReadLockPatch): Clauses {
+/** While readers remain, `until_ms` is not shortened, because that would mean parsing all their leases. */
+function readLockClauses({ others, leases, readers, newEndMs, nowMs }: ReadLockPatch): Clauses {
   const ifFree = (edit: ListEdit, then: string, otherwise: string): string =>
     edit.added.length > 0 ? otherwise : `IF(LENGTH(${entries('h', edit)}) = 0, ${then}, ${otherwise})`
   const doc = (rest: string, readersEdit: ListEdit, edit: ListEdit): string =>
@@ -90,11 +90,10 @@ function readLockClauses({ others, leases, readers, newEndMs, decided }: ReadLoc
       `CONCAT(${field('{"r":', entries('r', readersEdit))}, ${literal(rest && `,${rest}`)},
         ${field(',"h":', entries('h', edit))}, ${literal('}')})`,
     )
-  const [nowMs, untilMs, endMs] = [literal(decided.nowMs), literal(decided.untilMs), literal(newEndMs)]
-  const heldUntilMs = `IF(version = ${literal(decided.version)}, ${untilMs}, GREATEST(until_ms, ${endMs}))`
+  const endMs = literal(newEndMs)
   return {
-    set: `until_ms = ${ifFree(leases, '0', heldUntilMs)},
-      gone_ms = ${ifFree(leases, others.after === '' ? nowMs : 'gone_ms', `GREATEST(gone_ms, ${endMs})`)},
+    set: `until_ms = ${ifFree(leases, '0', `GREATEST(until_ms, ${endMs})`)},
+      gone_ms = ${ifFree(leases, others.after === '' ? literal(nowMs) : 'gone_ms', `GREATEST(gone_ms, ${endMs})`)},
       doc = ${doc(others.after, readers, leases)}`,
     conditions: [`doc = ${doc(others.before, NO_EDIT, NO_EDIT)}`],
   }

@@ -21,7 +21,7 @@ type Entry = readonly [key: string, value: number]
 
 /** Each removal nests the statement deeper. A group with more changes is large enough to be worth a transaction. */
 const MAX_CHANGES = 50
-/** A patch may leave a read lock's expiry at that of a released lease. If the other readers crash, writers wait for it. */
+/** A patch may leave `until_ms` at the end of a released lease. If the other readers crash, a writer of 0.3.0 waits for it. */
 const MAX_RELEASED_LEASE_MS = 30_000
 
 /** Returns the patch for a decision's writes. Returns undefined unless they are all ordinary grants and releases. */
@@ -41,8 +41,7 @@ export function patchOf({ nowMs, results, outcomes }: Decision, snapshot: RowsSn
     (family === 'semaphore' ? keepsTotal(outcome, row) : admitsReaders(row, nowMs))
   if (!isOrdinary) return undefined
 
-  const columns = encode(after)
-  const [before, next] = [partsOf(row.doc, family), partsOf(columns.doc, family)]
+  const [before, next] = [partsOf(row.doc, family), partsOf(encode(after).doc, family)]
   const leases = editOf(before.leases, next.leases)
   if (!before.endsWithLeases || leases.removed.length + leases.added.length > MAX_CHANGES) return undefined
   const others = { before: before.others, after: next.others }
@@ -67,7 +66,7 @@ export function patchOf({ nowMs, results, outcomes }: Decision, snapshot: RowsSn
     family,
     readers,
     newEndMs,
-    decided: { version: row.version, nowMs, untilMs: columns.untilMs },
+    nowMs,
   }
 }
 
