@@ -192,6 +192,23 @@ export function patchesSuite(profile: DatabaseProfile): void {
     expect(await release('unseen')).toEqual({ outcome: 'released' })
   })
 
+  test('the release of a long lease after a patch sends no write that must fail', async () => {
+    const { engine } = fixture().engine()
+    const name = 'long'
+    const read = (id: string) =>
+      ({ op: 'read.acquire', name, owner: id, writer: '', count: 1, leaseMs: 600_000 }) as const
+    await engine.execute(read('stays'), newDelivery())
+    treatRowsAsBusy()
+    await engine.execute(read('leaves'), newDelivery())
+    const writes = vi.spyOn(RowStatements.prototype, 'write')
+    onTestFinished(() => writes.mockRestore())
+    await engine.execute(
+      { op: 'read.release', name, owner: 'leaves', keepMs: 0, tombstoneMs: 0 },
+      newDelivery(),
+    )
+    expect(writes).toHaveBeenCalledTimes(1)
+  })
+
   test(
     'concurrent processes lose no update of a busy read lock or semaphore',
     () => expectNoLostUpdate(fixture()),

@@ -49,7 +49,7 @@ export function buildPatch(table: string, patch: Patch): Query<boolean> {
   const where = [
     `id = ${idLiteral(id)}`,
     ...conditions,
-    ...leases.removed.map((entry) => `LOCATE(${literal(entry)}, doc) > 0`),
+    ...leases.removed.map(isPresent),
     ...newIds.map((each) => `LOCATE(${literal(JSON.stringify(each))}, doc) = 0`),
   ]
   return {
@@ -95,8 +95,12 @@ function readLockClauses({ others, leases, readers, newEndMs, nowMs }: ReadLockP
     set: `until_ms = ${ifFree(leases, '0', `GREATEST(until_ms, ${endMs})`)},
       gone_ms = ${ifFree(leases, others.after === '' ? literal(nowMs) : 'gone_ms', `GREATEST(gone_ms, ${endMs})`)},
       doc = ${doc(others.after, readers, leases)}`,
-    conditions: [`doc = ${doc(others.before, NO_EDIT, NO_EDIT)}`],
+    conditions: [`doc = ${doc(others.before, NO_EDIT, NO_EDIT)}`, ...readers.removed.map(isPresent)],
   }
+}
+
+function isPresent(entry: string): string {
+  return `LOCATE(${literal(entry)}, doc) > 0`
 }
 
 /** Returns SQL for the entries of the list under `key` after the edit, with a comma after each. */

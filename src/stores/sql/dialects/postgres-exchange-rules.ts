@@ -48,8 +48,7 @@ const PERMITS: ExchangeRules = {
     ELSE total <> room + held END`,
   headValue: '(room + freed - taken)::text',
   untilMs: 'until_ms',
-  // Nobody needs to hear of permits that were all taken again.
-  wakes: 'taken = 0 OR room + freed > taken',
+  wakes: 'NOT is_take_back OR room + freed > taken',
 }
 
 /**

@@ -20,6 +20,8 @@ import {
 /** The holders to remove from one object, and those to add afterwards. No id appears twice. */
 export interface Exchange extends Pick<Update, 'id' | 'version' | 'notifications'> {
   readonly family: keyof typeof RULES
+  /** If set, nobody is notified unless permits are left. */
+  readonly isTakeBack: boolean
   readonly returned: readonly string[]
   readonly wanted: readonly {
     /** Holdfast has generated it, so it needs no escaping in JSON. */
@@ -54,6 +56,7 @@ const WANTED = `json_to_recordset($7::text::json)
   AS w (id text, needs int, "leaseMs" numeric, "waitedMs" numeric, total bigint)`
 const LEAST_NEEDS = '$8::int'
 const LONGEST_WAIT_MS = '$9::numeric'
+const IS_TAKE_BACK = '$10::int = 1'
 
 const texts = new Map<string, string>()
 
@@ -65,7 +68,13 @@ export function buildExchange(table: string, exchange: Exchange): Query<Exchange
   const [first] = wanted
   if (first !== undefined) {
     const longestWaitMs = wanted.reduce((ms, { waitedMs }) => Math.max(ms, waitedMs), first.waitedMs)
-    values.push(reservationIdOf(id), JSON.stringify(wanted), first.needs, longestWaitMs)
+    values.push(
+      reservationIdOf(id),
+      JSON.stringify(wanted),
+      first.needs,
+      longestWaitMs,
+      Number(exchange.isTakeBack),
+    )
   }
   const takes = first !== undefined
   return {
@@ -148,13 +157,13 @@ function add({ suffix, roomAfter, admits }: ExchangeRules): string {
   const endMs = `least(now + "leaseMs", ${String(NEVER_EXPIRES_MS)})`
   return `new AS MATERIALIZED (SELECT count(*) AS taken, string_agg(id, ',') AS granted, max(${endMs}) AS new_end_ms,
         string_agg(format('["%s${suffix}",%s]', id, ${endMs}), ',') AS added,
-        bool_and(strpos(doc, format('["%s",', id)) = 0 AND ${admits}) AS is_ordinary
+        bool_and(strpos(doc, format('["%s",', id)) = 0 AND ${admits}) AS is_ordinary, ${IS_TAKE_BACK} AS is_take_back
       FROM locked, old, ${WANTED}
       WHERE needs + (SELECT ${reservedAgainst('"waitedMs"')} FROM seen) <= ${roomAfter})`
 }
 
 const NOTHING_ADDED = `new AS (SELECT 0 AS taken, NULL::text AS granted, NULL::numeric AS new_end_ms, NULL::text AS added,
-  true AS is_ordinary)`
+  true AS is_ordinary, false AS is_take_back)`
 
 /**
  * Step 5: `decided` has the parts of the new row: its first field, the other fields unchanged, and the leases. It is empty

@@ -39,6 +39,8 @@ interface Part extends Pick<Exchange, 'family'> {
 const BUSY_MS = 10_000
 /** A timeout counts as repeated if it comes this soon after the last one, or after the pause that followed it. */
 const REPEAT_WINDOW_MS = 2_000
+/** An announced release may have to queue behind another write first. */
+const TAKE_BACK_MS = 1_000
 /** A longer line of exchanges would take more round trips than a read and a write, which many names can share. */
 const MAX_EXCHANGES_PER_CONNECTION = 2
 
@@ -48,6 +50,8 @@ export class Exchanges {
   readonly #conflicts = new RowCache<Pick<CachedRow, 'cachedUntilMs'>>()
   /** The rows on which an exchange has recently timed out. */
   readonly #timeouts = new RowCache<{ readonly pausedUntilMs: number; readonly cachedUntilMs: number }>()
+  /** The rows whose next release waits for the acquire that follows it. */
+  readonly #takeBacks = new RowCache<Pick<CachedRow, 'cachedUntilMs'>>()
   readonly #maxExchanges: number
   #exchangeCount = 0
 
@@ -61,6 +65,12 @@ export class Exchanges {
     const { table, clock } = this.#deps
     if (table.dialectName === 'sqlite') return
     for (const { id } of rows) this.#conflicts.set(id, { cachedUntilMs: clock.now() + BUSY_MS }, clock.now())
+  }
+
+  /** Only such releases may be silent. A waiter that heard of none would never notice that it is being overtaken. */
+  expectTakeBack(id: RowId): void {
+    const nowMs = this.#deps.clock.now()
+    this.#takeBacks.set(id, { cachedUntilMs: nowMs + TAKE_BACK_MS }, nowMs)
   }
 
   isBusy(id: RowId): boolean {
@@ -86,9 +96,12 @@ export class Exchanges {
   }
 
   async #exchange(key: RowKey, group: RequestGroup): Promise<RowsSnapshot | undefined> {
-    const { table, statements, cache, queues } = this.#deps
-    if (group.pending().some(({ operation }) => operation.op === 'permits.release')) {
-      // A waiter of this process may be about to take the permits back.
+    const { table, clock, statements, cache, queues } = this.#deps
+    const isTakeBack =
+      this.#takeBacks.get(key.id, clock.now()) !== undefined &&
+      group.pending().some(({ operation }) => operation.op === 'permits.release')
+    if (isTakeBack) {
+      this.#takeBacks.delete(key.id)
       await table.beforeBatch(false)
       queues.admitQueued(group, 0)
     }
@@ -102,7 +115,7 @@ export class Exchanges {
         : []
     const tracker = new StatementTracker(requests, 'both')
     const result = await statements.exchange(
-      { id, version: newVersion(), notifications, ...holders },
+      { id, version: newVersion(), notifications, isTakeBack, ...holders },
       tracker,
     )
     // The usual path can wait for a row that stays locked without delaying other names.

@@ -1,8 +1,7 @@
-import { HOLD_INFIX } from '../../../engine/model/read-write.ts'
 import type { KeyState } from '../../../engine/model/state.ts'
 import type { RowId, RowsSnapshot } from '../dialects/dialect.ts'
 import { encode } from './codec.ts'
-import type { Decision } from './decision.ts'
+import { applyRequestsInMemory, type Decision } from './decision.ts'
 import { holdersToExchange } from './exchanges.ts'
 import type { FastPathDependencies } from './fast-paths.ts'
 import type { LockWaits } from './lock-waits.ts'
@@ -33,22 +32,24 @@ export class Patcher {
   }
 
   /**
-   * Returns a row that can replace the read for a group of releases, because their patch checks all that it relies on.
-   * No stored row has its version, so a compare-and-set on it fails.
+   * Sends the patch for a group of releases without a read, because it checks all that it relies on, and resolves them if
+   * it writes. Returns undefined unless their leases are known from a recent patch.
    */
-  presume(group: RequestGroup): RowsSnapshot | undefined {
+  tryRelease(group: RequestGroup): Promise<undefined> | undefined {
     const id = group.rows[0]?.id ?? ''
     const patched = this.#patched.get(id, this.#deps.clock.now())
-    const holders = patched && holdersToExchange(group.pending())
-    if (patched === undefined || holders === undefined || holders.wanted.length > 0 || group.isRetry)
+    if (patched === undefined || group.isRetry) return undefined
+    const requests = group.pending()
+    if (holdersToExchange(requests)?.wanted.length !== 0) return undefined
+    const snapshot = { nowMs: patched.nowMs, rows: new Map([[id, { version: 0, ...encode(patched.state) }]]) }
+    const decision = applyRequestsInMemory(group.rows, requests, { ...snapshot, processes: undefined })
+    return this.try(id, decision, snapshot)?.then((result) => {
+      for (const { request, reply, wakeUps } of typeof result === 'string' ? [] : result.decision.results) {
+        wakeUps.forEach(this.#deps.onWakeUp)
+        request.resolve(reply)
+      }
       return undefined
-    const { state, nowMs } = patched
-    const isHeld = (owner: string): boolean =>
-      (holders.family === 'semaphore'
-        ? state.permits?.has(owner)
-        : state.holds?.has(`${owner}${HOLD_INFIX}1`)) === true
-    if (!holders.returned.every(isHeld)) return undefined
-    return { nowMs, rows: new Map([[id, { version: 0, ...encode(state) }]]) }
+    })
   }
 
   /** Returns undefined if the decision is not one for a patch, or if `LockWaits` does not allow its wait now. */
