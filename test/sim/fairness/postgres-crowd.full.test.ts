@@ -68,3 +68,23 @@ test('two processes are no crowd, and leave a visitor its share', async () => {
   const [now, before] = [await measure(2), await measure(2, LATEST_RELEASE)]
   expect(now.visits).toBeGreaterThan(0.8 * before.visits)
 })
+
+test('workers that acquire without awaiting their release leave a visitor its turn', () =>
+  withFleet(servers, { store: 'postgres', kind: 'permitSemaphore' }, async (fleet) => {
+    const [visitor, busy] = (await fleet.addMany('process', 2)) as [Member, Member]
+    const open = ({ holdfast }: Member) => holdfast.permitSemaphore(NAME, { permits: 2 })
+    const endMs = fleet.simulation.nowMs + 5_000
+    const work = async () => {
+      while (fleet.simulation.nowMs < endMs) {
+        const lease = await open(busy).acquire()
+        await sleep(100)
+        void lease.release()
+      }
+    }
+    const workers = busy.process.run(() => Promise.all([work(), work()]))
+    await sleep(500)
+    for (let i = 0; i < 2; i++)
+      await visitor.process.run(() => open(visitor).using({ waitTime: 2_000 }, () => sleep(1)))
+    expect(fleet.simulation.nowMs).toBeLessThan(endMs)
+    await workers
+  }))
