@@ -1,6 +1,6 @@
 /**
- * A process that uses a read lock and a semaphore from several callers at once. It tells its parent when it has
- * connected, and after the parent's answer sends its report. Arguments: the library's entry file and the address.
+ * A process that uses a read lock and a semaphore from several callers at once, and then sends its parent a report.
+ * Arguments: the library's entry file and the address.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type * as Library from '../../../src/index.ts'
@@ -21,6 +21,7 @@ export interface Report {
 }
 
 const CALLS = 40
+const RUSHES = 10
 const [entry = '', url = ''] = process.argv.slice(2)
 const { connect } = (await import(entry)) as typeof Library
 // No lease expires during the test, so a lost release stays in the row.
@@ -44,12 +45,29 @@ async function hold(kind: Hold['kind']): Promise<void> {
   holds.push({ kind, from, to: Number(process.hrtime.bigint()), outcome: await lease.release() })
 }
 
-process.send?.('connected')
-await new Promise((resolve) => process.once('message', resolve))
+/** Resolves when all processes have come this far. */
+async function meetOthers(): Promise<void> {
+  process.send?.('waiting')
+  await new Promise((resolve) => process.once('message', resolve))
+}
+
+/** All processes ask for permits at once, and keep them until all have an answer. Short holds would hide one too many. */
+async function rush(): Promise<void> {
+  await meetOthers()
+  const leases = await Promise.all([objects.permit.tryAcquire(), objects.permit.tryAcquire()])
+  const from = Number(process.hrtime.bigint())
+  await meetOthers()
+  const to = Number(process.hrtime.bigint())
+  for (const lease of leases)
+    if (lease !== null) holds.push({ kind: 'permit', from, to, outcome: await lease.release() })
+}
+
+await meetOthers()
 await Promise.all(
   (['read', 'read', 'permit', 'permit'] as const).map(async (kind, caller) => {
     for (let i = 1; i <= CALLS; i++) await hold(caller === 0 && i % 15 === 0 ? 'write' : kind)
   }),
 )
+for (let i = 0; i < RUSHES; i++) await rush()
 await holdfast.close()
 process.send?.({ holds, edited } satisfies Report, () => process.disconnect?.())

@@ -27,9 +27,13 @@ export async function expectNoLostUpdate(fixture: DatabaseFixture, url = fixture
   const observer = fixture.holdfast({ commandTimeout: 30_000 })
   await observer.lock('creates the table').using(() => undefined)
   const fleet = [CURRENT, CURRENT, CURRENT, ensureRelease(LATEST_RELEASE)].map((folder) => start(folder, url))
-  await Promise.all(fleet.map(({ nextMessage }) => nextMessage()))
-  for (const { child } of fleet) child.send('start')
-  const reports = (await Promise.all(fleet.map(({ nextMessage }) => nextMessage()))) as Report[]
+  const nextMessages = () => Promise.all(fleet.map(({ nextMessage }) => nextMessage()))
+  let messages = await nextMessages()
+  while (messages.includes('waiting')) {
+    for (const { child } of fleet) child.send('go on')
+    messages = await nextMessages()
+  }
+  const reports = messages as Report[]
   const holds = reports.flatMap((report) => report.holds)
 
   // A lost grant fails its release, and a lost release keeps its holder.
