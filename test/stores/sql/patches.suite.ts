@@ -145,6 +145,18 @@ export function patchesSuite(profile: DatabaseProfile): void {
     },
   )
 
+  test('a patch releases no long read lease, because the lock could keep its expiry', () => {
+    const patchForRelease = (ms: number) => {
+      const take = { op: 'read.acquire', name: NAME, owner: 'a', writer: '', count: 1, leaseMs: ms } as const
+      const release = { op: 'read.release', name: NAME, owner: 'a', keepMs: 0, tombstoneMs: 0 } as const
+      const row = rowAfter({ version: 1, ...encode(FREE) }, [take], NOW_MS)
+      const { decision, snapshot } = decide(row, [release], NOW_MS)
+      return patchOf(decision, snapshot)
+    }
+    expect(patchForRelease(30_000)).toBeDefined()
+    expect(patchForRelease(30_001)).toBeUndefined()
+  })
+
   test('a patch answers no refusal, because others may have made room since the read', async () => {
     const [{ engine }, other] = [fixture().engine(), fixture().engine().engine]
     const name = 'room'
@@ -165,6 +177,24 @@ export function patchesSuite(profile: DatabaseProfile): void {
     const operations = [{ op: 'permits.count', name } as const, take('a'), take('b')]
     const replies = await Promise.all(operations.map((operation) => engine.execute(operation, newDelivery())))
     expect(replies.slice(1)).toMatchObject([{ outcome: 'granted' }, { outcome: 'granted' }])
+  })
+
+  test('a patch leaves a reserved permit, although others have taken the spare one since the read', async () => {
+    const [{ engine }, other] = [fixture().engine(), fixture().engine().engine]
+    const name = 'reserved'
+    const take = (id: string) =>
+      ({ op: 'permits.acquire', name, owner: id, total: 3, leaseMs: 600_000, waitedMs: 0 }) as const
+    await other.execute(take('holder'), newDelivery())
+    const reservation = { id: 'waiter', waitedMs: 3_600_000, permits: 1, ttlMs: 600_000 }
+    await other.execute({ op: 'reservation.set', family: 'semaphore', name, ...reservation }, newDelivery())
+    treatRowsAsBusy()
+    const patch = vi.spyOn(RowStatements.prototype, 'patch')
+    onTestFinished(() => patch.mockRestore())
+    patch.mockImplementationOnce(async function (this: RowStatements, ...args) {
+      await other.execute(take('rival'), newDelivery())
+      return this.patch(...args)
+    })
+    expect(await engine.execute(take('late'), newDelivery())).toMatchObject({ outcome: 'reserved' })
   })
 
   test('a release soon after a patch needs no read, and still tells if its lease was taken away', async () => {
