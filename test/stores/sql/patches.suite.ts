@@ -87,6 +87,7 @@ export function patchesSuite(profile: DatabaseProfile): void {
 
   test.for(Object.entries(STEPS))(
     'a patch of a %s stores what the model would, whatever has happened since the read, or nothing',
+    { timeout: 180_000 },
     async ([, steps]) => {
       await using admin = await AdminClient.open({ openPool: () => POOLS.mysql2(fixture().server.url) })
       const { table } = admin

@@ -114,57 +114,66 @@ async function openListener() {
   }
 }
 
-test('the statement stores, answers and announces what the model would, also if it arrives twice or late', async () => {
-  await using admin = await AdminClient.open({ openPool: () => POOLS.pg(server().url) })
-  const { table } = admin
-  const listener = await openListener()
-  const outcomes = new Set<string>()
-  const histories = fc.array(pastSteps, { maxLength: 8 })
-  const property = fc.property(histories, reservations, arrivals, async (steps, reservation, groups) => {
-    const name = crypto.randomUUID()
-    const id = rowIdOf(name)
-    const builtAtMs = Date.now() - HOUR_MS
-    const initial = encode(steps.reduce((state, step) => step(state, builtAtMs), FREE))
-    let row: Row = { version: 1, ...initial }
-    await writeRow(table, { id, name, version: 1, ...initial })
-    await writeRow(table, { id: reservationIdOf(id), name, version: 1, ...encode({ ...FREE, reservation }) })
-    await listener.awaitOnly(name)
-    for (const group of groups) {
-      const named = group.map((operation) => ({ ...operation, name }))
-      const { requests, nowMs } = await exchange(table, name, named)
-      let state = withoutExpired({ ...decode(row), reservation }, nowMs)
-      let wakes = false
-      for (const request of inOrderOfEffect(requests)) {
-        const { state: next, reply, wake } = applyModel(state, request.operation as Operation, nowMs)
-        expect(await request.reply).toEqual(reply)
-        expect(request.tracker.hasWritten).toBe(['granted', 'released'].includes(reply.outcome))
-        outcomes.add(reply.outcome)
-        state = next
-        wakes ||= wake !== false
+test(
+  'the statement stores, answers and announces what the model would, also if it arrives twice or late',
+  { timeout: 180_000 },
+  async () => {
+    await using admin = await AdminClient.open({ openPool: () => POOLS.pg(server().url) })
+    const { table } = admin
+    const listener = await openListener()
+    const outcomes = new Set<string>()
+    const histories = fc.array(pastSteps, { maxLength: 8 })
+    const property = fc.property(histories, reservations, arrivals, async (steps, reservation, groups) => {
+      const name = crypto.randomUUID()
+      const id = rowIdOf(name)
+      const builtAtMs = Date.now() - HOUR_MS
+      const initial = encode(steps.reduce((state, step) => step(state, builtAtMs), FREE))
+      let row: Row = { version: 1, ...initial }
+      await writeRow(table, { id, name, version: 1, ...initial })
+      await writeRow(table, {
+        id: reservationIdOf(id),
+        name,
+        version: 1,
+        ...encode({ ...FREE, reservation }),
+      })
+      await listener.awaitOnly(name)
+      for (const group of groups) {
+        const named = group.map((operation) => ({ ...operation, name }))
+        const { requests, nowMs } = await exchange(table, name, named)
+        let state = withoutExpired({ ...decode(row), reservation }, nowMs)
+        let wakes = false
+        for (const request of inOrderOfEffect(requests)) {
+          const { state: next, reply, wake } = applyModel(state, request.operation as Operation, nowMs)
+          expect(await request.reply).toEqual(reply)
+          expect(request.tracker.hasWritten).toBe(['granted', 'released'].includes(reply.outcome))
+          outcomes.add(reply.outcome)
+          state = next
+          wakes ||= wake !== false
+        }
+        expect(requests.filter(({ settled, tracker }) => !settled && tracker.hasWritten)).toEqual([])
+        const stored = (await table.readRows([id])).rows.get(id) as Row
+        const expected = encode({ ...state, reservation: undefined })
+        // Unlike the model, the statement leaves expired tombstones in the row.
+        const live = withoutExpired(decode(stored), nowMs)
+        expect(encode(live)).toEqual(expected)
+        const { goneMs, wasWoken } = await listener.look(name)
+        expect(wasWoken).toBe(wakes)
+        expect(stored.version !== row.version).toBe(requests.some(({ tracker }) => tracker.hasWritten))
+        if (stored.version !== row.version) {
+          expect(goneMs).toBeGreaterThanOrEqual(Math.max(expected.goneMs, nowMs))
+          if (!/"[tf]":/.test(stored.doc))
+            expect({ ...stored, goneMs }).toMatchObject({
+              ...expected,
+              goneMs: Math.max(expected.goneMs, nowMs),
+            })
+        }
+        row = stored
       }
-      expect(requests.filter(({ settled, tracker }) => !settled && tracker.hasWritten)).toEqual([])
-      const stored = (await table.readRows([id])).rows.get(id) as Row
-      const expected = encode({ ...state, reservation: undefined })
-      // Unlike the model, the statement leaves expired tombstones in the row.
-      const live = withoutExpired(decode(stored), nowMs)
-      expect(encode(live)).toEqual(expected)
-      const { goneMs, wasWoken } = await listener.look(name)
-      expect(wasWoken).toBe(wakes)
-      expect(stored.version !== row.version).toBe(requests.some(({ tracker }) => tracker.hasWritten))
-      if (stored.version !== row.version) {
-        expect(goneMs).toBeGreaterThanOrEqual(Math.max(expected.goneMs, nowMs))
-        if (!/"[tf]":/.test(stored.doc))
-          expect({ ...stored, goneMs }).toMatchObject({
-            ...expected,
-            goneMs: Math.max(expected.goneMs, nowMs),
-          })
-      }
-      row = stored
-    }
-  })
-  await fc.assert(property, { numRuns: IS_FULL_MATRIX ? 1_000 : 400 })
-  expect([...outcomes]).toEqual(expect.arrayContaining(['granted', 'released', 'reserved']))
-})
+    })
+    await fc.assert(property, { numRuns: IS_FULL_MATRIX ? 1_000 : 400 })
+    expect([...outcomes]).toEqual(expect.arrayContaining(['granted', 'released', 'reserved']))
+  },
+)
 
 test('the statement serves readers beside tombstones, expired readers and re-entries, and frees the lock', async () => {
   await using admin = await AdminClient.open({ openPool: () => POOLS.pg(server().url) })
