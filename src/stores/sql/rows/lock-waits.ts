@@ -12,6 +12,11 @@ export interface RowLockWaitRequest {
   readonly isShared: boolean
 }
 
+/** Waiting for a busy row only saves time, so it must not displace other waits. */
+export function withoutPriority(id: RowId): RowLockWaitRequest {
+  return { id, isRenewal: false, isShared: false }
+}
+
 const MAX_WAIT_MS = 5_000
 /**
  * The maximum time to block on a row lock if the pool has only one connection. It is short because blocking

@@ -4,11 +4,11 @@ import { encode } from './codec.ts'
 import { applyRequestsInMemory, type Decision } from './decision.ts'
 import { holdersToExchange } from './exchanges.ts'
 import type { FastPathDependencies } from './fast-paths.ts'
-import type { LockWaits } from './lock-waits.ts'
+import { withoutPriority, type LockWaits } from './lock-waits.ts'
 import { patchOf } from './patches.ts'
 import { RowCache } from './row-cache.ts'
 import type { RequestGroup } from './row-queues.ts'
-import { trackWritingRequests, withoutPriority, type WriteResult } from './writer.ts'
+import { trackWritingRequests, type WriteResult } from './writes.ts'
 
 interface PatcherDependencies extends FastPathDependencies {
   readonly waits: LockWaits
