@@ -49,6 +49,21 @@ export function isExcused(history: History, hold: Hold, span: Span): boolean {
   return excusesOf(history, hold).some((excuse) => intersects(excuse, span))
 }
 
+/**
+ * Whether a hold's permits may have been expired on the server during `span`, because a failover lost their renewals. A
+ * later renewal does not disprove that, as it does for a key: a command that was built before the expiry renews permits
+ * that nobody has reclaimed. It does prove that nobody else had them, so this excuses no overlap.
+ */
+export function mayHaveLapsed(history: History, hold: Hold, span: Span): boolean {
+  if (history.spec(hold.lock)?.permits === undefined) return false
+  return history.rollbacksOf(hold.lock).some((rollback) => {
+    const from = expiryWithoutRenewals(history, hold, rollback)
+    const to =
+      hold.ownership.renewals.find(({ until }) => until - longestTtlOf(hold) > rollback.to)?.at ?? from
+    return rollback.why !== 'unconfirmed' && from < to && intersects({ from, to }, span)
+  })
+}
+
 /** Whether an excuse extends to this second holder. It does not if the library should have withheld that grant. */
 export function excusesGrant(history: History, { why, restart }: Excuse, hold: Hold): boolean {
   if (restart !== undefined) return !skipsRestartPause(history, hold, restart)

@@ -2,7 +2,7 @@
  * Mutual exclusion checks. Each worker believes that it holds a lock for a certain time span. These checks
  * compare that span with the spans of other workers and with the server's snapshots.
  */
-import { excusesGrant, excusesOf, isExcused, removalsOf, type Excuse } from './excuses.ts'
+import { excusesGrant, excusesOf, isExcused, mayHaveLapsed, removalsOf, type Excuse } from './excuses.ts'
 import type { Finding } from './findings.ts'
 import { intersection, type Span } from '../history/intervals.ts'
 import type { Overlap } from './overlaps.ts'
@@ -124,6 +124,7 @@ function checkHoldAgainstSnapshots(history: History, hold: Hold, snapshots: read
     const snapshot = snapshots[index]
     if (snapshot === undefined || snapshot.to >= to) break
     if (isHoldInSnapshot(history, hold, snapshot) || isExcused(history, hold, snapshot)) continue
+    if (mayHaveLapsed(history, hold, snapshot)) continue
     const holderNames = snapshot.holders.map(({ field }) => field).join(' and ')
     const message = `call ${hold.call} believes that it holds the lock, but the server shows ${holderNames === '' ? 'no holder' : holderNames}`
     return [{ check: 'server', lock: hold.lock, at: snapshot.from, message, calls: [hold.call] }]

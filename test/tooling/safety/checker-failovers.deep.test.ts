@@ -65,6 +65,25 @@ describe('after a failover that lost recent writes, the safety checker', () => {
     expect(scenario.overlaps).toEqual([{ from: 300, to: 1_900 }])
   })
 
+  test.each([
+    ['tolerates a permit', { kind: 'permits', permits: 1 }, 1_050, []],
+    ['reports a permit before its old expiry', { kind: 'permits', permits: 1 }, 900, ['server']],
+    ['reports a permit after the next renewal', { kind: 'permits', permits: 1 }, 1_120, ['server']],
+    ['reports a lock', { kind: 'lock' }, 1_050, ['server']],
+  ] as const)(
+    '%s that is missing on the server between a lost renewal and a later one',
+    (_what, spec, at, found) => {
+      const scenario = new Scenario([{ ...spec, name: LOCK }])
+        .grantWith(10, '1.1#1', { owner: A, ...(spec.kind === 'permits' && { ids: [A] }) })
+        .call(160, '1.1#1', { is: 'until', until: 1_148 })
+        .coordinator(200, { is: 'rolled-back', from: 150, why: 'renewals' })
+        .seen(at, null)
+        .call(1_100, '1.1#1', { is: 'until', until: 2_080 })
+        .release(1_200, '1.1#1')
+      expect(scenario.failedChecks).toEqual(found)
+    },
+  )
+
   test('tolerates a lease being reported as `stolen` only when the failover lost its grant', () => {
     const recorded = (from: number): Scenario =>
       newScenario()
