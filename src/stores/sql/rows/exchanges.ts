@@ -97,12 +97,12 @@ export class Exchanges {
 
   async #exchange(key: RowKey, group: RequestGroup): Promise<RowsSnapshot | undefined> {
     const { table, clock, statements, cache, queues } = this.#deps
-    const isTakeBack =
-      this.#takeBacks.get(key.id, clock.now()) !== undefined &&
-      group.pending().some(({ operation }) => operation.op === 'permits.release')
+    const returnsPermits = group.pending().some(({ operation }) => operation.op === 'permits.release')
+    // A take-back is announced later in the tick of its release.
+    if (returnsPermits) await table.beforeBatch(false)
+    const isTakeBack = returnsPermits && this.#takeBacks.get(key.id, clock.now()) !== undefined
     if (isTakeBack) {
       this.#takeBacks.delete(key.id)
-      await table.beforeBatch(false)
       queues.admitQueued(group, 0)
     }
     const requests = group.pending()
