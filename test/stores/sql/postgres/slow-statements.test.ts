@@ -107,7 +107,7 @@ test.for([0, 3_500])(
 )
 
 test('a release gives up one commandTimeout after its last answered step', async () => {
-  const lease = await reader().acquire()
+  const lease = await holdfast.lock(name).acquire()
   await loseEveryRace()
   const release = lease.release()
   await sleep(2_000)
