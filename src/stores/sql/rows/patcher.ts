@@ -57,7 +57,11 @@ export class Patcher {
     const { table, waits, statements, hasRivals } = this.#deps
     if (table.dialectName !== 'mysql' || waits.waitMs < ROW_WAIT_MS || !hasRivals(id)) return undefined
     const patch = patchOf(decision, snapshot)
-    if (patch === undefined) return undefined
+    if (patch === undefined) {
+      // The write may extend a lease, and a release without a read would then miss it.
+      this.#patched.delete(id)
+      return undefined
+    }
     const tracker = trackWritingRequests(decision)
     const send = async (): Promise<boolean | 'abandoned' | 'contended'> =>
       (await statements.patch(patch, tracker)) ?? (tracker.wasDropped ? 'abandoned' : 'contended')
