@@ -77,7 +77,8 @@ async function runRound(
 }
 
 async function measure(bench: BenchContext): Promise<Table> {
-  using proxy = await startProxy({ port: bench.server.port })
+  // Only an opaque proxy delays pub/sub messages too.
+  using proxy = await startProxy({ port: bench.server.port, opaque: true })
   proxy.delayRequests(ROUND_TRIP_MS / 2)
   proxy.delayReplies(ROUND_TRIP_MS / 2)
   await using near = new Worker()
