@@ -3,7 +3,10 @@ import { withCheckedReplyFor } from './checked-replies.ts'
 import type { NodeRedisPool } from './client.ts'
 import { learnConnectionOptions, PLAIN_COMMAND } from './options.ts'
 
-/** Sends commands over a pool. Those of one tick share a connection, because several would not keep their order. */
+/**
+ * Sends commands over a pool. Those of one tick share a connection, because several would not keep their order. Calls that
+ * are less than a round trip apart may still join a fair lock's queue in either order.
+ */
 export class PoolSender {
   readonly #pool: NodeRedisPool
   #commands: { readonly key: string | undefined; readonly args: readonly string[] }[] = []
