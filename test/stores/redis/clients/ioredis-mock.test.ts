@@ -74,6 +74,16 @@ describe('a client of ioredis-mock', () => {
   })
 })
 
+test('a client of ioredis-mock 8.9 shares the store of its address', () => {
+  // That version lacks this method, and has no database in its `keyData`.
+  class OldMock extends RedisMock {}
+  const client = Object.assign(new OldMock(1, 'a'), { keyData: 'a:1', _signalModifiedKey: undefined })
+  Object.assign(OldMock.prototype, { _signalModifiedKey: undefined })
+
+  expect(storeOfMockClient(client)?.name).toBe('ioredis-mock a:1/0')
+  expect(storeOfMockLibrary(OldMock, parseAddressOf('redis://a:1', 'redis'))?.name).toBe('ioredis-mock a:1/0')
+})
+
 test('a real client keeps its locks in Redis, even if it is named like the mock', async () => {
   const server = await startRedis()
   onTestFinished(() => server.stop())

@@ -11,11 +11,12 @@ export interface MockStore {
 /** Returns the store of a client of ioredis-mock, or undefined for any other value. */
 export function storeOfMockClient(client: unknown): MockStore | undefined {
   if (!isMock(client)) return undefined
-  // `keyData` is `host:port/db`.
   const { keyData, options } = client
   if (typeof keyData !== 'string' || !isObject(options)) return undefined
   const { keyPrefix } = options
-  return { name: `ioredis-mock ${keyData}`, keyPrefix: typeof keyPrefix === 'string' ? keyPrefix : '' }
+  // `keyData` is `host:port/db`. Version 8.9 has only one database, and leaves it out.
+  const database = /\/\d+$/.test(keyData) ? keyData : `${keyData}/0`
+  return { name: `ioredis-mock ${database}`, keyPrefix: typeof keyPrefix === 'string' ? keyPrefix : '' }
 }
 
 /** Returns the store for an address if a test runner has replaced the module ioredis with ioredis-mock. */
@@ -29,7 +30,19 @@ export function storeOfMockLibrary(library: unknown, address: RedisAddress): Moc
   return { name: `ioredis-mock ${host}:${port}/0` }
 }
 
+/**
+ * Refuses any other mock of the module, such as Jest's automatic one or a function that wraps ioredis-mock. Connecting
+ * with it would fail with an error that blames the server.
+ * @throws TypeError
+ */
+export function rejectOtherMock(library: unknown): void {
+  if (isObject(library) && hasMethods(library, ['AbstractConnector'])) return
+  throw new TypeError(
+    "The module ioredis has been replaced by a mock that Holdfast cannot use. Pass the address 'memory:', or a client of ioredis-mock",
+  )
+}
+
 /** A class name would miss subclasses, and could match a wrapper of a real client. */
 function isMock(value: unknown): value is Readonly<Record<string, unknown>> {
-  return isObject(value) && hasMethods(value, ['_initCommands', '_signalModifiedKey'])
+  return isObject(value) && hasMethods(value, ['_initCommands']) && 'patternChannels' in value
 }
