@@ -97,6 +97,16 @@ test('a real client keeps its locks in Redis, even if it is named like the mock'
   expect(await client.exists('a')).toBe(1)
 })
 
+test.for<[string, (key: string | symbol) => unknown]>([
+  ['takes missing members from a mock', (key): unknown => Reflect.get(new RedisMock(), key)],
+  ['throws for a missing member', (key) => expect.unreachable(String(key))],
+])('a Proxy of a real client is no mock, even if it %s', ([, getMissing]) => {
+  const client = new Proxy(new Redis({ lazyConnect: true }), {
+    get: (target, key): unknown => (key in target ? Reflect.get(target, key) : getMissing(key)),
+  })
+  expect(storeOfMockClient(client)).toBeUndefined()
+})
+
 describe('the module ioredis', () => {
   const storeOf = (library: unknown, url = 'redis://a') =>
     storeOfMockLibrary(library, parseAddressOf(url, 'redis'))

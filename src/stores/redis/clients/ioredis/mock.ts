@@ -42,7 +42,7 @@ export function rejectOtherMock(library: unknown): void {
   )
 }
 
-/** A class name would miss subclasses, and could match a wrapper of a real client. */
+/** A class name would miss subclasses, and could match a wrapper of a real client. A Proxy may throw if a missing member is read. */
 function isMock(value: unknown): value is Readonly<Record<string, unknown>> {
-  return isObject(value) && hasMethods(value, ['_initCommands']) && 'patternChannels' in value
+  return isObject(value) && 'patternChannels' in value && hasMethods(value, ['_initCommands'])
 }
